@@ -54,6 +54,8 @@ export interface SitePast {
   readonly histories: readonly SiteHistory[];
   /** Returns the sites of the stack before the change that ended this one, if that is recorded. */
   readonly sitesBeside?: (ended: Site) => readonly Site[] | undefined;
+  /** Returns further sites that it may have been merged into, also in other stacks. */
+  readonly mergedInto?: (ended: Site) => readonly Site[];
 }
 
 function listsOf(table: RouteTable, route: WebRoute): Site['lists'] {
@@ -132,7 +134,7 @@ function nameOf(pass: Pass): string {
 }
 
 /** Reports whether they have a kind of guard in common, and somebody passes both in each such kind. */
-function shareVisitors(one: Site, other: Site): boolean {
+export function shareVisitors(one: Site, other: Site): boolean {
   const kinds = GUARDS.filter((kind) => one.lists[kind].length > 0 && other.lists[kind].length > 0);
   const overlaps = (kind: GuardKind) => {
     const [own = [], others = []] = [one, other].map(({ lists }) => lists[kind].flat().map(nameOf));
@@ -175,6 +177,21 @@ function heirsAmong(
   return changed.length > 0 ? { heirs: [...changed, ...heirs] } : { heirs, mayBeRemoved: true };
 }
 
+/** These heirs only say which users remain. Their passwords have other salts, and may be those of other people. */
+function withHeirs(replacement: Replacement, sites: readonly Site[]): Replacement {
+  const { ended, heirs, renewed } = replacement;
+  const users = ended.lists.password
+    .flat()
+    .filter((pass) => typeof pass !== 'string')
+    .map(renewed);
+  const namesakesIn = (list: readonly Pass[]) => users.filter(({ name }) => list.map(nameOf).includes(name));
+  const added = protectedOnlyIn(sites, heirs).map((site) => ({
+    ...site,
+    lists: { ...site.lists, password: site.lists.password.map(namesakesIn) },
+  }));
+  return added.length === 0 ? replacement : { ended, renewed, heirs: [...heirs, ...added] };
+}
+
 /**
  * Finds what may have taken the place of the `earlier` sites that are gone. If each has a new one of its own that
  * admits all its visitors, the unchanged ones do not count, nor do exact copies of the others.
@@ -182,7 +199,7 @@ function heirsAmong(
 export function replacementsOf(
   earlier: readonly Site[],
   today: readonly Site[],
-  { histories, sitesBeside }: SitePast = { histories: [] },
+  { histories, sitesBeside, mergedInto }: SitePast = { histories: [] },
 ): readonly Replacement[] {
   const [ended, begun] = [protectedOnlyIn(earlier, today), protectedOnlyIn(today, earlier)];
   const renewalAt = renewalsOf(ended, begun);
@@ -227,6 +244,7 @@ export function replacementsOf(
             : renewalsOf(ended, protectedOnlyIn(gone, earlier))(site),
       };
     })
+    .map((replacement) => withHeirs(replacement, mergedInto?.(replacement.ended) ?? []))
     .filter(({ heirs }) => heirs.length > 0);
 }
 

@@ -18,7 +18,7 @@ import {
   withoutDomain,
   withoutMove,
 } from '../../../lib/ingress/domain-moves.ts';
-import { isWebService } from '../../../lib/ingress/ingress.ts';
+import { claimedAddresses, isWebService } from '../../../lib/ingress/ingress.ts';
 import { withNewestLists } from '../../../lib/ingress/kept-access.ts';
 import { groupBy } from '../../../lib/lists.ts';
 import { isSameData } from '../../../lib/same-data.ts';
@@ -175,6 +175,10 @@ function withTakenProtection(
     others,
     pasts.reduceRight((spec, past) => withLastAccess(view, past, spec), narrowed),
     current,
+    (holder) => {
+      const { spec } = undoing.earlier.services.get(holder.spec.name.toLowerCase()) ?? holder;
+      return spec === undefined ? [] : claimedAddresses(spec);
+    },
   );
   const guarded = withSomeHost(view, current, earlier, returning);
   warnings.push(...keptAccessWarnings(earlier, guarded));

@@ -1,12 +1,14 @@
 // What the stored deploys tell about the sites that a stack has had.
 
 import type { Change, Deploy, RecordedService, Service, ServiceSpec } from '../../../lib/domain/objects.ts';
-import { claimedAddresses, isWebService } from '../../../lib/ingress/ingress.ts';
-import { type Site, type SitePast, sitesIn } from '../../../lib/ingress/withdrawn-access.ts';
+import { claimedAddresses, isWebService, webSettingsOf } from '../../../lib/ingress/ingress.ts';
+import { type Site, type SitePast, shareVisitors, sitesIn } from '../../../lib/ingress/withdrawn-access.ts';
+import { isSameData } from '../../../lib/same-data.ts';
 import { isSameRun } from '../../../lib/services/deploys.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
 import { unpackRecord } from '../../../proto/packed-spec.ts';
 import type { StoreView } from '../../store/store.ts';
+import { areOfOneTeam, redirectedTo } from './merged-sites.ts';
 import { routesOf } from './web-routes.ts';
 
 export function recordedServices({ wayBack, packedRecord }: Deploy): readonly RecordedService[] {
@@ -32,17 +34,49 @@ export function asIfStored({ servicesBy }: StoreView, spec: ServiceSpec): Change
   };
 }
 
-/** Returns the index, among the newest first, of the deploy with which the change began that ended a site, or -1. */
-function endingOf(deploys: readonly Deploy[], { address }: Site): number {
+function lastRemovalOf(deploys: readonly Deploy[], { address }: Site): Deploy | undefined {
   const hasSite = (spec?: ServiceSpec) => spec !== undefined && claimedAddresses(spec).includes(address);
   const ends = ({ change, before, after }: RecordedService) =>
     hasSite(before) && (change === 'removed' || !hasSite(after));
-  const ending = deploys.find((one) => one.action === 'deploy' && recordedServices(one).some(ends));
+  return deploys.find((one) => one.action === 'deploy' && recordedServices(one).some(ends));
+}
+
+/** Returns the index, among the newest first, of the deploy with which the change began that ended a site, or -1. */
+function endingOf(deploys: readonly Deploy[], site: Site): number {
+  const ending = lastRemovalOf(deploys, site);
   if (ending === undefined) return -1;
   let at = deploys.findLastIndex((one) => one === ending || isSameRun(one, ending));
   // An earlier attempt may have brought the heir.
   while (deploys[at + 1]?.state === 'failed' || deploys[at + 1]?.state === 'replaced') at++;
   return at;
+}
+
+function changesSitesOf(deploy: Deploy, { id, spec }: Service): boolean {
+  if (deploy.parts.some((part) => part.id === id && part.change === 'created')) return true;
+  const { before, after } = recordedServices(deploy).find(({ name }) => name === spec.name) ?? {};
+  return (
+    before !== undefined && after !== undefined && !isSameData(webSettingsOf(before), webSettingsOf(after))
+  );
+}
+
+/**
+ * Returns the sites outside the stack that share visitors with an ended one, and were set up since it was last deployed.
+ * They may be unrelated, so they cost a site nothing whose removal has failed.
+ */
+function heirsElsewhere(view: StoreView, deploys: readonly Deploy[], ended: Site): readonly Site[] {
+  const removal = lastRemovalOf(deploys, ended);
+  if (removal?.state !== 'succeeded') return [];
+  if (deploys.some((one) => isSameRun(one, removal) && one.state !== 'succeeded')) return [];
+  const sinceMs = deploys[endingOf(deploys, ended) + 1]?.createdAtMs ?? 0;
+  const wasSetUp = (service: Service) =>
+    view.deploysBy
+      .ofService(service.id)
+      .some((one) => one.createdAtMs > sinceMs && areOfOneTeam(one, removal) && changesSitesOf(one, service));
+  const names = view.servicesBy
+    .onWeb()
+    .filter((service) => stackOf(service) !== removal.stack && wasSetUp(service))
+    .map(({ spec }) => spec.name);
+  return sitesIn(routesOf(view), names).filter((site) => shareVisitors(ended, site));
 }
 
 function specsWithout(
@@ -98,5 +132,9 @@ export function sitePastOf(view: StoreView, stack: string): SitePast {
     ),
   );
   const before = deploys.map((_, at) => stateOf(() => specsWithout(view, stack, deploys.slice(0, at + 1))));
-  return { histories: [recorded, [asked]], sitesBeside: (ended) => before[endingOf(deploys, ended)]?.() };
+  return {
+    histories: [recorded, [asked]],
+    sitesBeside: (ended) => before[endingOf(deploys, ended)]?.(),
+    mergedInto: (ended) => [...redirectedTo(routesOf(view), ended), ...heirsElsewhere(view, deploys, ended)],
+  };
 }

@@ -106,13 +106,14 @@ function requireClosed(rollback: Rollback, spec: ServiceSpec): void {
 
 /**
  * Returns an earlier version with the access that its addresses have today at those of `others` that took them over.
- * Throws like {@link requireKeptAccess}.
+ * `remaining` returns the addresses that one of them has afterwards. Throws like {@link requireKeptAccess}.
  */
 export function withAccessOfHolders(
   view: StoreView,
   others: readonly Service[],
   earlier: ServiceSpec,
   current: Service | undefined,
+  remaining: (holder: Service) => readonly string[] = () => [],
 ): ServiceSpec {
   const own = current === undefined || current.prunedUntilMs !== undefined ? [] : heldAddresses(current.spec);
   const returning = claimedAddresses(earlier).filter((address) => !own.includes(address));
@@ -130,6 +131,11 @@ export function withAccessOfHolders(
       const isTorn = newestLists(spec, [holder.spec]).closedHosts.some((host) => ownHosts.includes(host));
       if (isTorn && !taken.some((host) => ownHosts.includes(host))) return withoutHosts(spec, taken);
       const kept = accessKeeperOf(view, holder)(spec);
+      // A site that only redirects there cannot have that host. `withAccessOfSuccessors` narrows it instead.
+      const onlyRedirects = claimedAddresses(holder.spec)
+        .filter((wide) => returning.some((address) => covers(wide, address)))
+        .every((wide) => holder.spec.ingress?.redirects.includes(wide));
+      if (onlyRedirects && claimedAddresses(kept).some((one) => remaining(holder).includes(one))) return spec;
       requireKeptAccess(view, holder, kept);
       return kept;
     }, earlier);

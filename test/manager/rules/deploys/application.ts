@@ -13,7 +13,7 @@ import { openShop } from '../../orchestrator/rollout/shop.ts';
 
 export const OR_BACK = { rollbackOnFailure: { timeoutMs: 600_000 } };
 
-export async function requestOf(file: object): Promise<DeployStackRequest> {
+export async function requestOf(file: object, name = 'app'): Promise<DeployStackRequest> {
   const contents = new Map([
     ['/app/stack.yml', Buffer.from(JSON.stringify(file))],
     ['/app/.env', null],
@@ -21,7 +21,7 @@ export async function requestOf(file: object): Promise<DeployStackRequest> {
     ['/app/two', Buffer.from('two')],
   ]);
   const { result, findings } = readStack(
-    'app',
+    name,
     { files: ['/app/stack.yml'], folder: '/app', environment: {} },
     contents,
   );
@@ -45,7 +45,7 @@ export function openApplication({ closesPaths = true } = {}) {
     options: Partial<DeployStackRequest>,
     by: Partial<RuleContext> = {},
   ) => {
-    const request = { ...(await requestOf(file)), ...options };
+    const request = { ...(await requestOf(file, options.name)), ...options };
     return (current: StoreView, context: RuleContext) => {
       const steps = deployStackSteps(current, { ...context, ...by }, request, new Map());
       for (;;) {

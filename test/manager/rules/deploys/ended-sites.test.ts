@@ -5,7 +5,7 @@ import { withRemoval } from '../../../../manager/rules/deploys/new-deploy.ts';
 import { removeServiceRule } from '../../../../manager/rules/services/service-rules.ts';
 import { OR_BACK, openApplication } from './application.ts';
 import { deployInCalls, rollBackService } from './separate-calls.ts';
-import { ANN, at, BOB, EVE, labelled, own, sitesIn } from './sites.ts';
+import { ANN, at, BOB, EVE, labelled, NEW_ANN, own, sitesIn } from './sites.ts';
 
 const serving = (...domains: readonly string[]) => ({
   image: 'web:1',
@@ -191,3 +191,42 @@ it('an unrelated new site does not hide a merge', async () => {
   app.rollBack();
   assert.doesNotMatch(sitesIn(app.view).join(), /a.test[^,]*bob/);
 });
+
+for (const [user, image, returned] of [
+  [EVE, 'web:1', []],
+  [ANN, 'web:1', ['a.test ann']],
+  [EVE, 'web:crash', ['a.test ann bob']],
+] as const) {
+  it(`a site that redirects to another one with ${image} returns as [${returned}]`, async () => {
+    const app = openApplication();
+    const wiki = serving(at('w.test', user));
+    await app.deploy({ services: { wiki, web: serving(at('a.test', ANN, BOB)) } });
+    const [old, staying] = sitesIn(app.view);
+    const merged = { image, 'x-ingress': { domains: [at('w.test', user)], redirect: 'a.test' } };
+    const { state } = await app.deploy({ services: { wiki: merged } }, { prune: true });
+    assert.deepEqual(sitesIn(app.view), state === 'failed' ? [old, staying] : [staying]);
+    app.rollBack();
+    assert.deepEqual(sitesIn(app.view), [...returned, staying]);
+  });
+}
+
+for (const [what, { user = ANN, isOlder = false, fails = false, by = {} }, admitted] of [
+  ['took over one of its users', {}, 'ann'],
+  ['gave that user another password', { user: NEW_ANN }, 'ann'],
+  ['has other users', { user: EVE }, 'ann bob'],
+  ['is older', { isOlder: true }, 'ann bob'],
+  ['belongs to somebody else', { by: { isLimited: true, author: 'eve' } }, 'ann bob'],
+  ['came before a failed removal', { fails: true }, 'ann bob'],
+] as [string, { user?: string; isOlder?: boolean; fails?: boolean; by?: object }, string][]) {
+  it(`a site returns for ${admitted} if one in another stack ${what}`, async () => {
+    const app = openApplication();
+    const steps = [
+      () => app.deploy({ services: { web: serving(at('a.test', ANN, BOB)) } }),
+      () => app.deploy({ services: { web: serving(at('b.test', user)) } }, { name: 'other' }, by),
+    ];
+    for (const step of isOlder ? steps.toReversed() : steps) await step();
+    await app.deploy({ services: { web: fails ? crashing() : serving() } }, OR_BACK);
+    if (!fails) app.rollBack();
+    assert.equal(sitesIn(app.view)[0], `a.test ${admitted}`);
+  });
+}
