@@ -1,4 +1,10 @@
-import { type EndedSlot, isWanted, type Service, type VersionHistory } from '../../lib/domain/objects.ts';
+import {
+  type EndedSlot,
+  isWanted,
+  type RunResult,
+  type Service,
+  type VersionHistory,
+} from '../../lib/domain/objects.ts';
 import { createPlacementCheck } from '../../lib/placement/placement-check.ts';
 import { scheduleOf } from '../../lib/schedules/schedule.ts';
 import { awaitedRuns, awaitsRun } from '../../lib/services/dependencies.ts';
@@ -87,9 +93,16 @@ function restoreResult({ pass, view, context, service }: ServicePass): void {
   put(pass, { ...service, history: { versions, ...(withdrawn && { withdrawn }) } });
 }
 
+/** Releases up to 0.4.0 stored no results, but the tasks of their last runs are still listed. */
+function completionInTasks(view: StoreView, { id, spec }: Service): RunResult | undefined {
+  const tasks = view.tasksOfService(id).filter((task) => versionKey(task.spec) === versionKey(spec.task));
+  const result = resultOf(spec, tasks);
+  return result.isComplete ? result : undefined;
+}
+
 function endedSlotsOf(view: StoreView, service: Service): readonly EndedSlot[] {
   const { mode, task } = service.spec;
-  const result = knownVersion(service, task)?.result;
+  const result = knownVersion(service, task)?.result ?? completionInTasks(view, service);
   if (result === undefined || isHeldBack(service) || scheduleOf(service.spec) !== undefined) return [];
   if (!result.isComplete) return result.endedSlots;
   if ('replicas' in mode)

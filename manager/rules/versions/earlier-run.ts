@@ -13,7 +13,7 @@ import { differsBeyondConstraints } from './outdated.ts';
 import { phaseOf } from './phase.ts';
 
 /** The change may also have removed the dependency, so previous specifications count. */
-function isAwaited({ services }: StoreView, name: string): boolean {
+export function isAwaited({ services }: StoreView, name: string): boolean {
   return [...services.values()].some(
     ({ spec, previousSpec }) => awaitsCompletion(spec, name) || awaitsCompletion(previousSpec, name),
   );

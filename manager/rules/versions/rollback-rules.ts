@@ -53,6 +53,7 @@ import { resolveNetworks } from '../services/service-checks.ts';
 import { storeService } from '../services/store-service.ts';
 import { holdersOf } from '../volumes/volume-places.ts';
 import { accessKeeperOf, keptAccessWarnings } from '../web/rollback-access.ts';
+import { isAwaited } from './earlier-run.ts';
 import { abortRelease, canAbort, contentWarnings } from './release-rules.ts';
 import { historyOf, isUnproven, outcomeOf, type RevisionOutcome, replaceSpec } from './service-revisions.ts';
 
@@ -191,10 +192,10 @@ function withEarlierResult(
   const service = asReturned(withHistory(restored, before, view.tasksOfService(before.id)), before);
   if (!hasJustReturned(service)) return service;
   if (outcome === 'failed') return withKnown(service, { result: { isComplete: false, endedSlots: [] } });
-  // Earlier releases stored no results.
-  const isUnknown =
-    isJob(service.spec.mode) && knownVersion(service, service.spec.task)?.result === undefined;
-  return isUnknown && outcome === 'ran'
+  // Earlier releases stored no results. Any other service that ran may be a worker, which has to start again.
+  const { mode, name, task } = service.spec;
+  const isUnknown = knownVersion(service, task)?.result === undefined;
+  return isUnknown && outcome === 'ran' && (isJob(mode) || isAwaited(view, name))
     ? withKnown(service, { result: { isComplete: true, endedSlots: [] } })
     : service;
 }

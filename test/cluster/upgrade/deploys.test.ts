@@ -73,6 +73,10 @@ describe('the deploys of a swarm of 0.4.0', { skip: skip || noHistory }, () => {
       await buildRelease(FOURTH_RELEASE),
     );
     await run(await deployLine('first', 'true'));
+    const once = '--restart-condition none --update-monitor 1s --mount src=runs,dst=/runs -e VERSION=1';
+    const create = `service create --name once ${once} hello-web:1 sh -c`;
+    await cluster.run('h1', ...create.split(' '), 'echo $VERSION >>/runs/log');
+    await run('service update --env-add VERSION=2 once');
   });
   after(() => cluster?.close());
 
@@ -98,6 +102,11 @@ describe('the deploys of a swarm of 0.4.0', { skip: skip || noHistory }, () => {
     await run(await deployLine('second', 'true'));
     await run('stack rollback shop');
     assert.equal(await versionsOf('shop_web'), 'VERSION=first');
+  });
+
+  it('do not run a completed service again in a rollback', async () => {
+    await run('service rollback once');
+    assert.equal(await run('run --rm -v runs:/runs hello-web:1 cat /runs/log'), '1\n2\n');
   });
 
   for (const commit of [SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE]) {

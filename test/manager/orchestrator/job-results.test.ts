@@ -121,6 +121,25 @@ for (const mode of MODES) {
       assert.deepEqual(shop.running(), ['app:2 pw1']);
     });
 
+    it('does not repeat a run of an earlier release, which stored no results', () => {
+      const shop = migratedShop(mode);
+      const { spec } = shop.job();
+      for (let number = 2; number < 14; number++) shop.migrate(`app:${number}`);
+      shop.put({ ...shop.job(), history: { versions: [] } });
+      shop.starts.length = 0;
+      const target = { spec, outcome: 'ran', isPrevious: false, undoneFiles: undefined } as const;
+      shop.ask((view, context) => rollBackTo(view, context, shop.job(), target));
+      assert.deepEqual([shop.starts, shop.outcome()], [[], 'settled']);
+    });
+
+    it('takes such a result from its tasks, if nothing awaits it', () => {
+      const shop = migratedShop(mode, { dependsOn: { items: [] } });
+      shop.migrate('app:unmigrated');
+      shop.starts.length = 0;
+      shop.put(takeBack({ ...shop.job(), history: { versions: [] } }, 'it failed', 0, (spec) => spec));
+      assert.deepEqual([shop.starts, shop.outcome()], [[], 'settled']);
+    });
+
     it('runs no version while it is held back, nor when it is taken back then', () => {
       const shop = migratedShop(mode);
       shop.storeMigration('app:2');
