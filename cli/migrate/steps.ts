@@ -167,6 +167,8 @@ async function announceUndo(session: Session, migration: Migration, isForced: bo
     session.warn(`${describeError(thrown)}; tasks that lack the earlier data are replaced`),
   );
   await tellWrites(session, migration);
+  if (migration.data.some(({ isCopied, isWritten }) => isCopied && isWritten))
+    session.say('Docker also gets nothing that a program such as Redis only saves when it stops.');
   return answers;
 }
 

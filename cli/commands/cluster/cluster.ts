@@ -88,9 +88,11 @@ async function warnOfEarlierNodes(
   if (replaced.length === 0) return;
   const { nodes } = await manager.node.control().listNodes({});
   for (const [name, id] of replaced) {
-    if (!nodes.some((node) => node.id === id)) continue;
+    const earlier = nodes.find((node) => node.id === id);
+    if (earlier === undefined) continue;
+    const demotion = earlier.spec.role === 'manager' ? `skep node demote ${id}, then ` : '';
     terminal.writeError(
-      `Warning: ${name} has joined as a new node; services with volumes there wait until its earlier entry is removed: skep node rm ${id}\n`,
+      `Warning: ${name} has joined as a new node; services with volumes there wait until its earlier entry is removed: ${demotion}skep node rm ${id}\n`,
     );
   }
 }

@@ -437,7 +437,7 @@ export function planData(asSaved: Restoring): RestoredData {
       ...plans.flatMap(({ warnings = [] }) => warnings),
       ...ofSources,
       ...momentWarnings(servicesOfSeveralMoments(mounted, parts)),
-      ...takenNames.map(
+      ...[...new Set(takenNames)].map(
         (name) =>
           `this swarm has another image ${name}; the restored services get theirs, but their next deploy or update --force may take the other one`,
       ),
