@@ -77,9 +77,11 @@ export function statusToError(thrown: unknown, address: string, wasSent = true):
   }
   const unknown = UNKNOWN_METHOD.exec(received.details ?? '');
   if (unknown !== null) {
+    // The socket may be a tunnel, whose path tells nobody the node.
+    const node = address.startsWith('unix:') ? 'the node that got the command' : address;
     return new SkepError(
       code,
-      `${address} runs an earlier version of Skep, which does not support ${unknown[1]}`,
+      `${node} runs an earlier version of Skep, which does not support ${unknown[1]}`,
       { help: 'upgrade that node' },
     );
   }
