@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -6,11 +7,14 @@ import { inspectHost } from '../../../playground/boot.ts';
 import { readHierarchies } from '../../../playground/cgroup.ts';
 import { requireCommand } from '../../../playground/command.ts';
 import { CLIENT_HOST, hostPaths } from '../../../playground/core/names.ts';
+import type { Routers } from '../../../playground/core/nat.ts';
 import { awaitAnswer, awaitReady, formSwarm } from '../../../playground/form.ts';
 import { down, execInHost, killDaemon, up } from '../../../playground/playground.ts';
 import { closeInAnyCase } from '../../harness/ended-early.ts';
 import { eventually, type TestCluster } from '../test-cluster.ts';
 import { PRESENT, type Release } from './release.ts';
+
+const SCRIPT_TIMEOUT_MS = 300_000;
 
 /** Starts the daemon of the release that is currently installed on a host. */
 const LAUNCHER = `
@@ -30,6 +34,22 @@ export interface MixedCluster extends TestCluster {
   install(host: string, release: Release): Promise<void>;
 }
 
+/** Runs a script on a host, in the folder of the cluster and with the `skep` of a release. */
+export async function runScript(
+  cluster: MixedCluster,
+  host: string,
+  { root }: Release,
+  script: string,
+): Promise<string> {
+  const start = 'cd "$0"; export HOME="$0" PATH="$1/bin:$PATH"';
+  const words = ['sh', '-ec', `${start}; ${script}`, cluster.folder, root];
+  const { exitCode, stdout, stderr } = await execInHost(cluster.name, host, words, {
+    timeoutMs: SCRIPT_TIMEOUT_MS,
+  });
+  assert.equal(exitCode, 0, stderr);
+  return stdout;
+}
+
 /** Returns the command line of a host's daemon from the kernel. */
 async function daemonProgram(name: string, host: string): Promise<string> {
   const { daemon } = await inspectHost(await readHierarchies(), hostPaths(name, host));
@@ -39,7 +59,7 @@ async function daemonProgram(name: string, host: string): Promise<string> {
 /** Creates a swarm with one release on all hosts, and `hello-web:1` on each. Daemons first run their `preloads`. */
 export async function bringUpRelease(
   purpose: string,
-  shape: { readonly managers: number; readonly workers: number },
+  shape: { readonly managers: number; readonly workers: number; readonly nat?: Routers },
   release: Release,
   daemonFlags: readonly string[] = [],
   preloads: Readonly<Record<string, string>> = {},
