@@ -3,14 +3,12 @@ import { randomBytes } from 'node:crypto';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
-import { certifyDockerServer } from '../../../manager/ca/docker-access.ts';
-import { createRootAuthority } from '../../../manager/ca/root-authority.ts';
 import { projectRoot } from '../../../platform/project.ts';
-import { systemRandom } from '../../../platform/system-clock.ts';
 import { CLIENT_HOST, hostPaths } from '../../../playground/core/names.ts';
 import { CONTRACT } from '../../../proto/generated/calls.ts';
 import { runLine } from '../../docker-clients/docker-cli.ts';
 import { bringUp, eventually, skip, type TestCluster } from '../test-cluster.ts';
+import { PROGRAMS, writeProviderFiles } from './provider-files.ts';
 
 const STACK_FILE = `services:
   web:
@@ -18,7 +16,6 @@ const STACK_FILE = `services:
     deploy: {update_config: {monitor: 100ms}}
 `;
 const ROOT = projectRoot();
-const PROGRAMS = join(ROOT, 'dist/test/cluster/sign-on');
 const OTHER_FINGERPRINT = `sha256:${'0'.repeat(64)}`;
 
 type Line = readonly [line: string, output: RegExp, code?: number];
@@ -61,17 +58,8 @@ async function prepare(): Promise<void> {
     workers: 0,
     daemonOptions: ['--dashboard', '0.0.0.0:8443'],
   });
-  const now = { nowMs: Date.now(), random: systemRandom };
-  const authority = await createRootAuthority(now);
-  const issued = await certifyDockerServer({ authority }, { ...now, hosts: [addressOf(CLIENT_HOST)] });
-  const files = {
-    'shop.yml': STACK_FILE,
-    'provider-root.pem': authority.certificatePem,
-    'provider.pem': issued.certificatePem,
-    'provider.key': issued.keyPem,
-    offset: '0',
-    large: randomBytes(5 * 1024 ** 2),
-  };
+  await writeProviderFiles(cluster.folder, addressOf(CLIENT_HOST));
+  const files = { 'shop.yml': STACK_FILE, large: randomBytes(5 * 1024 ** 2) };
   for (const [name, content] of Object.entries(files)) await writeFile(join(cluster.folder, name), content);
   await expect('h1', [
     [

@@ -5,9 +5,12 @@ import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { requireCommand } from '../../../playground/command.ts';
 import { CLIENT_HOST } from '../../../playground/core/names.ts';
+import { outerAddress, type Routers } from '../../../playground/core/nat.ts';
 import { execInHost, spawnInHost } from '../../../playground/playground.ts';
 import { USER } from '../../cli/commands/ingress/web-swarm.ts';
+import { hasWireguard, skipWithoutWireguard } from '../../harness/wireguard.ts';
 import { COUNTING, countOn, placeOf } from '../counting-service.ts';
+import { PROGRAMS, writeProviderFiles } from '../sign-on/provider-files.ts';
 import { serveSsh } from '../ssh-host.ts';
 import {
   ask,
@@ -20,7 +23,7 @@ import {
   skip,
   tasksOf,
 } from '../test-cluster.ts';
-import { bringUpRelease, type MixedCluster } from './mixed-cluster.ts';
+import { bringUpRelease, type MixedCluster, runScript } from './mixed-cluster.ts';
 import {
   buildRelease,
   FOURTH_RELEASE,
@@ -81,6 +84,7 @@ const LISTS = [
 
 const FOURTH_LISTS = [
   'token ls -q',
+  'node inspect h2 h4 --format {{.Status.Addr}}',
   'grant ls',
   'share ls',
   'alert channel ls -q',
@@ -100,9 +104,12 @@ services:
 volumes: {pages: {}}
 secrets: {common: {external: true}}
 `;
+const AS_ADA = 'XDG_CONFIG_HOME=$PWD/ada XDG_RUNTIME_DIR=$PWD NODE_EXTRA_CA_CERTS=roots.pem skep';
 const AS_DEPLOYER = 'SKEP_TOKEN=$(cat token) skep';
 
-/** What 0.4.0 added, apart from sign-on, and from encryption and NAT, which need other hosts. */
+const ROUTERS: Routers = { h2: 'hairpin', h4: 'one-to-one' };
+
+/** What 0.4.0 added, apart from sign-on, encryption and NAT. */
 const FOURTH_FEATURES = [
   `skep token create ci --role deployer --stack wiki >token
   echo a-long-password | skep user add linus --role deployer --stack wiki --terminal
@@ -146,20 +153,6 @@ async function followRepository(cluster: MixedCluster): Promise<void> {
   await cluster.run('h1', 'gitops', 'add', `root@${ssh.address}:${repository}`, ...flags);
 }
 
-/** Runs a script on a host, in the folder of the cluster and with the `skep` of a release. */
-async function runScript(
-  cluster: MixedCluster,
-  host: string,
-  { root }: Release,
-  script: string,
-): Promise<string> {
-  const start = 'cd "$0"; export HOME="$0" PATH="$1/bin:$PATH"';
-  const words = ['sh', '-ec', `${start}; ${script}`, cluster.folder, root];
-  const { exitCode, stdout, stderr } = await execInHost(cluster.name, host, words);
-  assert.equal(exitCode, 0, stderr);
-  return stdout;
-}
-
 const ADD_CERTIFICATE = `openssl req -x509 -newkey rsa:2048 -nodes -days 30 -subj /CN=shop.test \\
   -addext subjectAltName=DNS:shop.test -keyout site.key -out site.crt
 skep certificate add shop --cert site.crt --key site.key`;
@@ -167,6 +160,34 @@ const INIT_APPLICATION = `skep git init pushed; git init -q -b main work
 printf 'FROM hello-web:1\\nCOPY note /note\\n' >work/Dockerfile`;
 const pushNote = (note: string) => `cd work; echo ${note} >note; git add .
 git -c user.name=Test -c user.email=test@example.com commit -qm Change; git push ../pushed.git main`;
+
+const dashboardOf = ({ state }: MixedCluster) => `https://${outerAddress(state, 'h1')}:8443`;
+const BROWSE = `${process.execPath} ${PROGRAMS}/browser-program.js`;
+
+/** Starts a provider, which ends with its host. Grace signs on in a browser, and Ada with `skep`. */
+async function useSignOn(cluster: MixedCluster, released: Release): Promise<void> {
+  const onClient = (script: string) => runScript(cluster, CLIENT_HOST, released, script);
+  const awaitText = (pattern: string, file: string) =>
+    eventually(`${pattern} in ${file}`, () => onClient(`grep -q '${pattern}' ${file} || tail -v ${file}`));
+  const address = outerAddress(cluster.state, CLIENT_HOST);
+  const issuer = `https://${address}:9443`;
+  const url = dashboardOf(cluster);
+  await writeProviderFiles(cluster.folder, address);
+  const provider = `${process.execPath} ${PROGRAMS}/provider-program.js ${issuer} ${url}/sign-on/callback`;
+  await onClient(`${provider} >provider.log 2>&1 &`);
+  await awaitText('.', 'provider.pid');
+  const setUp = `printf the-secret-of-the-client >secret
+  skep sso set --issuer ${issuer} --client-id skep --scopes profile,groups --dashboard-url ${url} \\
+    --client-secret-file secret --ca-file provider-root.pem
+  skep grant add group:ops viewer; skep grant add group:shop-team deployer --stack shop
+  skep dashboard ca | cat - provider-root.pem >roots.pem`;
+  await runScript(cluster, 'h1', released, setUp);
+  assert.match(await onClient(`${BROWSE} grace@example.com ${url}/sign-on`), /^200/);
+  await onClient(`${AS_ADA} cluster login ${url} >login 2>&1 &`);
+  await awaitText(issuer, 'login');
+  await onClient(`${BROWSE} ada $(grep -o '${issuer}[^ ]*' login)`);
+  await awaitText('as sso/ada', 'login');
+}
 
 async function useAllFeatures(cluster: MixedCluster, released: Release): Promise<void> {
   const run = (line: string, ...words: string[]) => cluster.run('h1', ...line.split(' '), ...words);
@@ -231,10 +252,12 @@ describe(`a swarm of ${VERSION} with all its features in use`, { skip: skip || n
 
   before(async () => {
     released = await buildRelease(COMMIT);
-    cluster = await bringUpRelease('all', { managers: 3, workers: 1 }, released, [
-      '--docker-tcp',
-      '0.0.0.0:2376',
-    ]);
+    const isFourth = VERSION === '0.4.0';
+    const shape = { managers: 3, workers: 1, ...(isFourth && { nat: ROUTERS }) };
+    const flags = ['--docker-tcp', '0.0.0.0:2376', '--dashboard', '0.0.0.0:8443'];
+    cluster = await bringUpRelease('all', shape, released, flags);
+    if (isFourth && hasWireguard()) await runReleased('swarm update --encrypt');
+    if (isFourth) await useSignOn(cluster, released);
     rolling = await startRolling(cluster);
     await useAllFeatures(cluster, released);
   });
@@ -297,6 +320,21 @@ describe(`a swarm of ${VERSION} with all its features in use`, { skip: skip || n
     assert.equal(await run(`${AS_DEPLOYER} service ls --format {{.Name}}`), 'wiki_web\n');
     assert.equal(await runReleased('exec wiki_web.1 cat /pages/home /run/secrets/common'), 'kept\nsesame\n');
     await runReleased('swarm backup verify');
+  });
+
+  it('keeps the sign-on, and the login of a terminal', { skip: VERSION === '0.3.0' }, async () => {
+    const run = (script: string, release = PRESENT) => runScript(cluster, CLIENT_HOST, release, script);
+    for (const release of [released, PRESENT])
+      assert.match(await run(`${AS_ADA} whoami`, release), /^user sso\/ada: deployer of stack shop/);
+    const url = dashboardOf(cluster);
+    assert.match(await run(`${BROWSE} grace@example.com ${url}/sign-on`), /^200/);
+    assert.match(await run(`${BROWSE} eve ${url}/sign-on`), /^403/);
+  });
+
+  it('still encrypts', { skip: VERSION === '0.3.0' || skipWithoutWireguard() }, async () => {
+    assert.equal((await ask(cluster, (control) => control.getCluster({}))).spec.encrypt, true);
+    for (const host of cluster.hosts)
+      assert.match(await runScript(cluster, host, PRESENT, 'ip link show up type wireguard'), /skep-wg/);
   });
 
   it(`still obeys the client of ${VERSION}`, async () => {
