@@ -11,7 +11,6 @@ import {
 import { SWARM_PATHS } from '../../../lib/backups/snapshots.ts';
 import { SkepError, systemCodeOf } from '../../../lib/errors.ts';
 import { shortList } from '../../../lib/lists.ts';
-import { formatByteSize } from '../../../lib/text/units.ts';
 import { withPrivateFolder } from '../../../platform/restic/open-storage.ts';
 import {
   failureOf,
@@ -24,18 +23,13 @@ import {
   runResticUnchecked,
 } from '../../../platform/restic/run-restic.ts';
 import { runProgram } from '../../../platform/run-program.ts';
-import { diskSpaceOf } from '../../images/store/upkeep.ts';
 import { realPaths } from '../host-folder.ts';
 import type { BackupSize, FilePiece, Repository, Saved, Saving } from './backup-programs.ts';
+import { whileSpaceRemains, whyNoRoom } from './spare-space.ts';
 import { placesIn, probeStorage } from './storage-traces.ts';
 
 const EXIT_SOME_FILES_UNREAD = 3;
 const FORGET_TIMEOUT_MS = 10 * 60_000;
-/** Space that a restore leaves to the other volumes of the node. */
-const MAX_SPARE_BYTES = 64 * 1024 * 1024;
-/** On a small file system, such as that of a replicated volume. */
-const SPARE_SHARE = 0.1;
-const SPACE_CHECK_PERIOD_MS = 100;
 
 /** Reports whether a path has no file, or another one than at `sinceMs`. */
 function hasVanished(path: string, sinceMs: number): Promise<boolean> {
@@ -157,16 +151,12 @@ async function sizeOf(access: ResticAccess, id: string, signal: AbortSignal): Pr
   return size;
 }
 
-function noSpace(reason: string, help: string): SkepError {
+const FREE_SPACE = 'free space on the node, or choose another one with --node';
+
+function noSpace(reason: string, help = FREE_SPACE): SkepError {
   return new SkepError('RESOURCE_EXHAUSTED', `there is no space left on the node for the backup: ${reason}`, {
     help,
   });
-}
-
-const FREE_SPACE = 'free space on the node, or choose another one with --node';
-
-async function spareBytesOf(folder: string): Promise<number> {
-  return Math.min(MAX_SPARE_BYTES, Math.ceil((await diskSpaceOf(folder)).totalBytes * SPARE_SHARE));
 }
 
 /** Throws unless the files fit with their holes filled. */
@@ -176,18 +166,14 @@ async function requireSpace(
   folder: string,
   signal: AbortSignal,
 ): Promise<void> {
-  const spareBytes = await spareBytesOf(folder);
-  let neededBytes = spareBytes;
+  let bytes = 0;
   const onMessage = (message: Message): void => {
-    neededBytes = spareBytes + Number(message.total_size ?? 0);
+    bytes = Number(message.total_size ?? 0);
   };
   await runRestic(access, ['stats', id, '--json', '--no-lock'], { signal, onMessage });
-  const { freeBytes } = await diskSpaceOf(folder);
-  if (freeBytes >= neededBytes) return;
-  throw noSpace(
-    `it needs ${formatByteSize(neededBytes)} including a reserve, and ${formatByteSize(freeBytes)} are free`,
-    `${FREE_SPACE}; sparse files need less with restic 0.15 or newer`,
-  );
+  const reason = await whyNoRoom(folder, bytes);
+  if (reason !== undefined)
+    throw noSpace(reason, `${FREE_SPACE}; sparse files need less with restic 0.15 or newer`);
 }
 
 /** Version 0.4.0 saved only the link, if the folder of a volume was one. */
@@ -206,27 +192,17 @@ async function restore(
   const version = await runProgram('restic', ['version'], { timeoutMs: OPEN_TIMEOUT_MS });
   // A backup does not say how large its holes are, so with holes the space can only be watched.
   if (!restoresHoles(version)) await requireSpace(access, id, temporary, signal);
-  const spareBytes = await spareBytesOf(temporary);
-  const full = new AbortController();
-  const checkSpace = async (): Promise<void> => {
-    if ((await diskSpaceOf(temporary)).freeBytes >= spareBytes) return;
-    full.abort(noSpace(`less than ${formatByteSize(spareBytes)} would remain`, FREE_SPACE));
-  };
-  await checkSpace();
-  const timer = setInterval(() => void checkSpace().catch(() => undefined), SPACE_CHECK_PERIOD_MS);
   const args = [
     ...['restore', id, '--target', temporary, '--no-lock'],
     ...restoreFlags(version),
     // The node's cache has copies of the lists, which a new node would not have.
     ...(verify ? ['--verify', '--no-cache'] : []),
   ];
-  try {
-    const end = await runResticUnchecked(access, args, { signal: AbortSignal.any([signal, full.signal]) });
+  await whileSpaceRemains(temporary, noSpace, async (full) => {
+    const end = await runResticUnchecked(access, args, { signal: AbortSignal.any([signal, full]) });
     if (end.code === 0 && !end.isTimedOut) return await requireFolder(id, temporary);
-    throw problemOf(end.stderr) === 'full' ? noSpace('its disk is full', FREE_SPACE) : failureOf(end, access);
-  } finally {
-    clearInterval(timer);
-  }
+    throw problemOf(end.stderr) === 'full' ? noSpace('its disk is full') : failureOf(end, access);
+  });
 }
 
 async function writePieces(folder: string, pieces: AsyncIterable<FilePiece>) {

@@ -1,6 +1,7 @@
 import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join, relative } from 'node:path';
 import { isWithin, literalPattern } from '../../../lib/backups/host-paths.ts';
+import { SkepError } from '../../../lib/errors.ts';
 import { readKeyFiles, writeKeyFiles } from '../../../platform/restic/key-files.ts';
 import { type StorageFolders, volumesIn, withStorage } from '../../../platform/restic/open-storage.ts';
 import { runProgram, runUntilExit } from '../../../platform/run-program.ts';
@@ -10,6 +11,7 @@ import { syncVolume } from '../volume-copy.ts';
 import type { BackupPrograms } from './backup-programs.ts';
 import { killLeftoverCommands, watchCommand } from './command-processes.ts';
 import { resticRepository } from './restic-repository.ts';
+import { whileSpaceRemains, whyNoRoom } from './spare-space.ts';
 
 const FIND_TIMEOUT_MS = 10 * 60_000;
 
@@ -27,6 +29,25 @@ async function hasFiles(folder: string, signal: AbortSignal): Promise<boolean> {
   return (await runUntilExit('find', args, { signal, timeoutMs: FIND_TIMEOUT_MS })).stdout !== '';
 }
 
+async function usedBytesOf(
+  folder: string,
+  signal: AbortSignal,
+  excluded: readonly string[] = [],
+): Promise<number> {
+  const filters = excluded.map((path) => `--exclude=${literalPattern(join(folder, path))}`);
+  const { stdout } = await runUntilExit('du', ['-sxB1', ...filters, '--', folder], {
+    signal,
+    timeoutMs: FIND_TIMEOUT_MS,
+  });
+  return Number.parseInt(stdout, 10);
+}
+
+function noSpace(reason: string): SkepError {
+  return new SkepError('RESOURCE_EXHAUSTED', `there is no space left on the node for the copy: ${reason}`, {
+    help: 'free space there; skep volume ls lists snapshots and earlier copies',
+  });
+}
+
 /** If the file system can, the copy of a whole folder shares the blocks of the original. */
 async function copyFolder(
   folder: string,
@@ -36,14 +57,22 @@ async function copyFolder(
 ): Promise<void> {
   const common = ['--archive', '--one-file-system'];
   const copy = join(temporary, 'data');
+  const run = (program: string, args: readonly string[]) =>
+    whileSpaceRemains(temporary, noSpace, (full) =>
+      runProgram(program, [...common, ...args], { signal: AbortSignal.any([signal, full]) }),
+    );
   if (excluded.length === 0) {
-    await runProgram('cp', [...common, '--reflink=auto', '--', folder, copy], { signal });
-    return;
+    const reason = await whyNoRoom(temporary, (await usedBytesOf(folder, signal)) || 0);
+    if (reason === undefined) return run('cp', ['--reflink=auto', '--', folder, copy]);
+    return run('cp', ['--reflink=always', '--', folder, copy]).catch(() => {
+      signal.throwIfAborted();
+      throw noSpace(reason);
+    });
   }
   // For rsync, a backslash only escapes in a pattern with a wildcard.
   const filters = excluded.map((path) => `--exclude=/${/[*?[]/.test(path) ? literalPattern(path) : path}`);
   const kept = ['--hard-links', '--acls', '--xattrs', '--sparse', '--numeric-ids'];
-  await runProgram('rsync', [...common, ...kept, ...filters, '--', `${folder}/`, copy], { signal });
+  await run('rsync', [...kept, ...filters, '--', `${folder}/`, copy]);
 }
 
 /** Half of the free space stays for the other volumes. */
@@ -53,12 +82,7 @@ async function hasRoomForCopy(
   signal: AbortSignal,
   excluded: readonly string[],
 ): Promise<boolean> {
-  const filters = excluded.map((path) => `--exclude=${literalPattern(join(folder, path))}`);
-  const { stdout } = await runUntilExit('du', ['-sxB1', ...filters, '--', folder], {
-    signal,
-    timeoutMs: FIND_TIMEOUT_MS,
-  });
-  return 2 * Number.parseInt(stdout, 10) < (await diskSpaceOf(temporary)).freeBytes;
+  return 2 * (await usedBytesOf(folder, signal, excluded)) < (await diskSpaceOf(temporary)).freeBytes;
 }
 
 async function contains(folder: string, path: string): Promise<boolean> {
