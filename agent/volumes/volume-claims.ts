@@ -181,9 +181,9 @@ export async function removeNamedVolume(
   if (volume !== undefined && canBeMounted(volume)) await claims?.release(volume, true);
 }
 
-/** What a move leaves is also on the new node, but these have files that may be nowhere else. */
+/** These have files that may be nowhere else; what a move leaves does once the new node is lost. */
 function isSavedCopy({ name, labels }: Volume): boolean {
-  return SNAPSHOT_LABEL in labels || /_former_\d{8}-\d{6}$/.test(name);
+  return SNAPSHOT_LABEL in labels || /_(former|moved)_\d{8}-\d{6}$/.test(name);
 }
 
 /**

@@ -9,6 +9,7 @@ import { checkedChanges } from '../check/check-write.ts';
 import { findNode, requireVersion } from '../find.ts';
 import { awaitedOwners, recordedOwner } from '../owners/records.ts';
 import type { Outcome } from '../rule.ts';
+import { isOutOfReach } from '../volumes/volume-data-rules.ts';
 import { holdersOf } from '../volumes/volume-places.ts';
 import { onlyCopies } from '../volumes/volume-rules.ts';
 import { managerLossError } from './node-checks.ts';
@@ -92,10 +93,14 @@ export function removeNodeRule(
   };
 }
 
-/** What a move leaves is also on the new node. */
+/** What a move leaves is also on the new node, as long as that can be reached. */
 function isSavedCopy(view: StoreView, name: string): boolean {
-  if (isCopyName(name)) return !/_moved_[\d-]+$/.test(name);
-  return recordedOwner(view, 'volume', name)?.copyOf !== undefined;
+  const [, original] = /^(.+)_moved_\d{8}-\d{6}$/.exec(name) ?? [];
+  if (original !== undefined) {
+    const volume = view.volumes.get(original);
+    return volume !== undefined && isOutOfReach(view, volume);
+  }
+  return isCopyName(name) || recordedOwner(view, 'volume', name)?.copyOf !== undefined;
 }
 
 /** A node that is only unknown keeps its tasks, because the managers may have gone back to an older state. */

@@ -69,7 +69,7 @@ describe('the volumes of a service after skep stack deploy', { skip }, () => {
       await node.local().createVolume({ name, driver: '', labels: {}, options: {} });
     const prune = (...labels: string[]) => node.local().pruneVolumes({ all: true, labels });
     const { deleted, keptCopies } = await prune();
-    assert.deepEqual([deleted, keptCopies], [[moved], ['shop_data_monday', former]]);
+    assert.deepEqual([deleted, keptCopies], [[], ['shop_data_monday', former, moved]]);
     assert.deepEqual((await prune('skep.snapshot.of=shop_data')).deleted, ['shop_data_monday']);
   });
 });

@@ -171,6 +171,8 @@ function checkRemoval(known: Knowledge, machine: NodeMachine, volume: string): v
   const isUnusedData = pruneAtMs !== undefined && !isMounted;
   if (volume === SEPARATE && known.ownContents.delete(machine.nodeId) && !isUnusedData)
     fail(known, 3, `${machine.name} removes ${volume}, which a service mounts`);
+  if (pruneAtMs !== undefined && volume.includes('_moved_'))
+    fail(known, 3, `${machine.name} prunes ${volume}, which may be the last copy`);
   if (!holdersOf(known, volume).includes(machine)) return;
   if (isUnusedData) {
     known.counts['prunes of unused data']++;
