@@ -9,8 +9,8 @@ import {
 import { specsInUse } from '../../lib/services/references.ts';
 import { isJob } from '../../lib/services/service-mode.ts';
 import { copiesInUse, isUsingVolumes } from '../../lib/services/task-volumes.ts';
-import { isFolderMount, namedMounts, ownVolumeNames } from '../../lib/services/volume-mounts.ts';
-import { handedOver } from '../rules/volumes/node-volumes.ts';
+import { isFolderMount, mayWrite, namedMounts, ownVolumeNames } from '../../lib/services/volume-mounts.ts';
+import { handedOver, nodeVolumeOf } from '../rules/volumes/node-volumes.ts';
 import { stopReasonOf } from '../rules/volumes/volume-holds.ts';
 import {
   countsAsRemovedAtMs,
@@ -23,6 +23,7 @@ import {
   whyLost,
   withFolder,
 } from '../rules/volumes/volume-places.ts';
+import { withDataOf } from '../rules/volumes/volume-rules.ts';
 import {
   changedKeptSlots,
   missingNodeVolumes,
@@ -32,6 +33,7 @@ import {
 import {
   createMountLookup,
   createTaskLookup,
+  isSpreadReader,
   servicesMounting,
   type TaskLookup,
 } from '../rules/volumes/volume-users.ts';
@@ -135,13 +137,20 @@ function untrackedNames(view: StoreView, focus: Focus | undefined): ReadonlySet<
   return names.size > 0 && !managersHave(view, 'volumeIdentities') ? new Set() : names;
 }
 
-/** Returns the record for a volume that an earlier version did not track. It has a node if only one can be meant. */
+/**
+ * Returns the record for a volume that an earlier version did not track, or that had readers before its writer. It has
+ * a node if only one can be meant.
+ */
 function trackedVolume(view: StoreView, name: string, nowMs: number): Volume | undefined {
-  const services = servicesMounting(view, name);
+  const users = servicesMounting(view, name);
+  const hasWriter = users.some(({ spec }) => mayWrite(spec, name));
+  const services = users.filter((user) => !hasWriter || !isSpreadReader(user, name));
   const isOwn = (service: Service): boolean => ownVolumeNames(service).includes(name);
   if (!services.every(isOwn)) return undefined;
   const tasks = services.flatMap(({ id }) => view.tasksOfService(id));
   const { nodeIds, areRunning } = copiesInUse(name, tasks, [...view.nodes.values()]);
+  // The folders of readers are no choice to wait for: the data is where the writer starts.
+  if (!areRunning && services.length < users.length) return undefined;
   // Tasks on several nodes are left alone. If an update is the cause, one of them soon ends.
   if (areRunning && nodeIds.length > 1) return undefined;
   const mounts = services
@@ -153,7 +162,12 @@ function trackedVolume(view: StoreView, name: string, nowMs: number): Volume | u
     const isLocal = holders.some((node) => nodeIds.includes(node.id) && isOnOwnDisk(node, name));
     if (!isLocal || mounts.every(({ readOnly }) => readOnly)) return undefined;
   }
-  return newVolume(nowMs, { name, labels: {}, scope: 'one-node' }, nodeIds.length === 1 ? nodeIds[0] : '');
+  const [nodeId = ''] = nodeIds.length === 1 ? nodeIds : [];
+  const folder = nodeVolumeOf(view, name, nodeId);
+  return withDataOf(
+    newVolume(nowMs, folder?.spec ?? { name, labels: {}, scope: 'one-node' }, nodeId),
+    folder,
+  );
 }
 
 function firstNodeOf(

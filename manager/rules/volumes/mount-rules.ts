@@ -27,6 +27,7 @@ import {
   hasOneTask,
   isOnMachine,
   mayMount,
+  mayWrite,
   namedMounts,
   volumeMounts,
 } from '../../../lib/services/volume-mounts.ts';
@@ -53,7 +54,7 @@ import {
 } from './volume-places.ts';
 import { downNodeAdvice } from './volume-rules.ts';
 import { undecidedNames } from './volume-tracking.ts';
-import { servicesMounting, volumesOfTask } from './volume-users.ts';
+import { isSpreadReader, servicesMounting, volumesOfTask } from './volume-users.ts';
 
 /*
  * What the volumes that a service mounts mean for it: which of them the managers track, what the user should know about
@@ -63,7 +64,8 @@ import { servicesMounting, volumesOfTask } from './volume-users.ts';
 /**
  * Returns new records for the volumes that a service mounts for the first time. A record ties the service's tasks to
  * the node where the first task creates the volume. No record is created for volumes on shared storage, or for services
- * with several tasks, which have a volume on each node. `decideVolumes` tracks those of earlier versions.
+ * with several tasks, which have a volume on each node. `decideVolumes` tracks those of earlier versions, and
+ * those whose readers have made folders already.
  */
 export function volumesOfNewMounts(
   view: StoreView,
@@ -73,10 +75,13 @@ export function volumesOfNewMounts(
 ): readonly Volume[] {
   if (!hasOneTask(spec) || !managersHave(view, 'boundVolumes')) return [];
   const stored = new Set(before === undefined ? [] : volumeMounts(before.task).map(({ source }) => source));
+  const isUnused = (name: string): boolean =>
+    servicesMounting(view, name).every(
+      (user) =>
+        mayWrite(spec, name) && isSpreadReader(user, name) && view.tasksOfService(user.id).length === 0,
+    );
   return folderVolumeNames(spec.task)
-    .filter(
-      (name) => !stored.has(name) && !view.volumes.has(name) && servicesMounting(view, name).length === 0,
-    )
+    .filter((name) => !stored.has(name) && !view.volumes.has(name) && isUnused(name))
     .map((name) => newVolume(nowMs, specOfVolume(name, { spec })));
 }
 
@@ -94,7 +99,11 @@ export function withSeparateVolumes(view: StoreView, service: Service, before: S
   );
   const isSeparate = ({ spec, hasSeparateVolumes }: Service) =>
     hasSeparateVolumes === true || !hasOneTask(spec);
-  const users = [service, ...names.flatMap((name) => servicesMounting(view, name))];
+  const deciding = (name: string) =>
+    servicesMounting(view, name).filter(
+      (user) => !mayWrite(service.spec, name) || !isSpreadReader(user, name),
+    );
+  const users = [service, ...names.flatMap(deciding)];
   const wasSeparate = before !== undefined && isSeparate(before);
   return names.length > 0 && (wasSeparate || users.some(isSeparate))
     ? { ...service, hasSeparateVolumes: true }
@@ -154,8 +163,8 @@ function sharingWarnings(
 ): readonly string[] {
   const { spec } = service;
   if (hasOneTask(spec)) {
-    const hadOther = before !== undefined && maxReplicasOf(before) !== 1;
-    return (hadOther && maxReplicasOf(spec) === 1 ? untrackedNames(view, spec) : []).map(
+    const isNews = before === undefined ? service.hasSeparateVolumes === true : maxReplicasOf(before) !== 1;
+    return (isNews && maxReplicasOf(spec) === 1 ? untrackedNames(view, spec) : []).map(
       (name) =>
         `each node has a separate volume ${name}, so the task finds other data whenever it changes nodes; to keep it with one of them: skep volume create ${name} --node NODE`,
     );
@@ -179,6 +188,19 @@ function sharingWarnings(
     if (scope !== undefined || isShare || isKnown || !mayMeet(spec)) return [];
     return `each node has a separate volume ${name}, and tasks on the same node write to one folder, which destroys the data of most databases; name the volume ${ownVolume}, or set --replicas-max-per-node 1`;
   });
+}
+
+/** Readers that run already follow the first writer of their volume. */
+function readerWarnings(view: StoreView, service: Service): readonly string[] {
+  const { spec, hasSeparateVolumes } = service;
+  const hasFollowers = (name: string): boolean =>
+    servicesMounting(view, name).some((user) => isSpreadReader(user, name) && !isPerNode(user.spec.mode));
+  return (hasSeparateVolumes === true ? [] : untrackedNames(view, spec))
+    .filter(hasFollowers)
+    .map(
+      (name) =>
+        `volume ${name} stays on the node of this service, and its readers have to run there too; for readers on several nodes, use shared storage`,
+    );
 }
 
 /** A global service uses the folder of each node, even if the volume has its data on one of them. */
@@ -314,6 +336,7 @@ export function volumeWarnings(
     ),
     ...overlapWarnings(view, service),
     ...sharingWarnings(view, service, before?.spec),
+    ...readerWarnings(view, service),
     ...(hasOneTask(spec) ? [] : storageWarnings(view, spec)),
     ...renamingWarnings(view, service, created),
   ];

@@ -67,7 +67,7 @@ export function downNodeAdvice(
 }
 
 /** A node's folder that becomes the only data of its volume keeps its identity and its backups. */
-function withDataOf(volume: Volume, folder: Volume | undefined): Volume {
+export function withDataOf(volume: Volume, folder: Volume | undefined): Volume {
   const { identity, lineage } = folder ?? {};
   return { ...volume, ...(identity && { identity }), ...(lineage && { lineage }) };
 }

@@ -19,6 +19,7 @@ import {
   hasVolumeTemplates,
   isCopyName,
   mayMount,
+  mayWrite,
   namedMounts,
 } from '../../../lib/services/volume-mounts.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
@@ -39,6 +40,11 @@ function isMounting(service: Pick<Service, 'id' | 'spec'>, name: string): boolea
 /** Returns the services whose current version mounts the volume. */
 export function servicesMounting({ services }: Services, name: string): readonly Service[] {
   return [...services.values()].filter((service) => isMounting(service, name));
+}
+
+/** Reports whether a service reads the folder of any node. It has no say in whether the data of a writer exists once. */
+export function isSpreadReader({ spec, hasSeparateVolumes }: Service, name: string): boolean {
+  return hasSeparateVolumes === true && !mayWrite(spec, name);
 }
 
 /** Returns a function that finds the services whose tasks may mount a volume, also with a version that may return. */

@@ -3,6 +3,7 @@ import type { BackupSpec } from '../../../../lib/domain/objects.ts';
 import { newId } from '../../../../lib/identifiers.ts';
 import type { StoreView } from '../../../../manager/store/store.ts';
 import { pause } from '../../../../platform/system-clock.ts';
+import { serviceSpec } from '../../../manager/api/cluster-samples.ts';
 import { changeService, drawApplication, scale } from '../../cluster/applications.ts';
 import { KEPT_BACKUPS, MEMBERS, MOUNTS, ON_STORAGE, TRACKED } from '../../cluster/mounts.ts';
 import { activateNodes, changeNode } from '../../cluster/users.ts';
@@ -54,6 +55,24 @@ export async function createService(user: User, { service, machine }: Subject): 
   if (MOUNTS[service]?.includes(ON_STORAGE) && !(await provideStorage(user, machine))) return;
   const spec = drawApplication(user.world, service);
   await user.shell.onLeader(`service create ${service}`, ({ api }) => api.createService(spec));
+}
+
+/** The reader gets no tasks, because all simulated programs write. */
+export async function createAfterReader(user: User, subject: Subject): Promise<void> {
+  const { task } = drawApplication(user.world, subject.service);
+  const mounts = task.container.mounts.map((mount) => ({ ...mount, readOnly: true }));
+  const reader = serviceSpec({
+    name: 'reader',
+    mode: { kind: 'global' },
+    task: {
+      ...task,
+      container: { ...task.container, mounts },
+      placement: { ...task.placement, constraints: ['node.labels.reads==yes'] },
+    },
+  });
+  await user.shell.onLeader('service create reader', ({ api }) => api.createService(reader));
+  await createService(user, subject);
+  await user.shell.onLeader('service rm reader', ({ api }) => api.removeService({ reference: reader.name }));
 }
 
 function update({ world }: User, { service }: Subject): Promise<boolean> {

@@ -7,7 +7,7 @@ import type { Command, Feature, Undo, World } from '../../cluster/world.ts';
 import { members, serviceNamed, servicesOf } from '../../cluster/world.ts';
 import { WORLD } from '../../world/schedule.ts';
 import type { Subject, VolumeCommand } from './commands.ts';
-import { createService, SERVICE_COMMANDS, VOLUME_COMMANDS } from './commands.ts';
+import { createAfterReader, createService, SERVICE_COMMANDS, VOLUME_COMMANDS } from './commands.ts';
 import { loseNode, loseOwnFolder } from './node-commands.ts';
 import type { User } from './orders.ts';
 import { listAllBackups, repairNodes, takeWaysOut, unfinishedWork } from './repair.ts';
@@ -106,7 +106,8 @@ export const VOLUMES: Feature = {
       shape: withMounts,
       concerns: ({ task }) => volumesOf(task).length > 0,
       async setUp() {
-        for (const name of ownNames) await createService(user, subjectOf(world, name));
+        for (const name of ownNames)
+          await (name === 'shop' ? createAfterReader : createService)(user, subjectOf(world, name));
       },
       users: [{ commands: commandsOf(user, ownNames), meanPauseMs: MEAN_PAUSE_MS, isImpatient: true }],
       faults: [
