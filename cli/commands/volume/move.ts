@@ -121,7 +121,7 @@ async function moveVolume(context: Context, name: string, toNode: string, flags:
   const problem = row?.volume?.move === undefined ? row?.volume?.lastMove?.problem : undefined;
   if (problem === undefined) return;
   throw new SkepError('FAILED_PRECONDITION', `volume ${name} was not moved: ${problem}`, {
-    help: 'its tasks continue on the old node, with the old data',
+    help: 'its tasks stay on the old node, with the old data',
   });
 }
 
