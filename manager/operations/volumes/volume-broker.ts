@@ -11,7 +11,7 @@ import { hasCopies, ordersFor, reportCopiesRule } from '../../rules/mirrors/mirr
 import { nodeVolumeOf } from '../../rules/volumes/node-volumes.ts';
 import { claimVolumesRule, releaseVolumeRule, whyHeld } from '../../rules/volumes/volume-data-rules.ts';
 import { identityOn, whyLost, withFolder } from '../../rules/volumes/volume-places.ts';
-import { createMountLookup } from '../../rules/volumes/volume-users.ts';
+import { createMountLookup, previousWriters } from '../../rules/volumes/volume-users.ts';
 import { managersHave } from '../../store/core/manager-formats.ts';
 import type { Replica } from '../../store/replica.ts';
 import type { StoreView } from '../../store/store.ts';
@@ -50,7 +50,8 @@ export function volumeBrokerHandlers(options: VolumeBrokerOptions): Handlers<typ
       const servicesOf = createMountLookup(store.view());
       const volumes = names.map((name) => {
         const refusal = whyHeld(store.view(), name, nodeId);
-        return { name, services: servicesOf(name).map(({ spec }) => spec.name), ...(refusal && { refusal }) };
+        const users = new Set([...servicesOf(name), ...previousWriters(store.view(), name)]);
+        return { name, services: [...users].map(({ spec }) => spec.name), ...(refusal && { refusal }) };
       });
       return { volumes: volumes.filter(({ services }) => services.length > 0) };
     },

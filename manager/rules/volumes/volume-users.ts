@@ -42,6 +42,14 @@ export function servicesMounting({ services }: Services, name: string): readonly
   return [...services.values()].filter((service) => isMounting(service, name));
 }
 
+/** Returns the services that would write to the volume after a rollback, also of an update that has completed. */
+export function previousWriters({ services }: Services, name: string): readonly Service[] {
+  return [...services.values()].filter(
+    ({ id, previousSpec: spec }) =>
+      spec !== undefined && mayWrite(spec, name) && isMounting({ id, spec }, name),
+  );
+}
+
 /** Reports whether a service reads the folder of any node. It has no say in whether the data of a writer exists once. */
 export function isSpreadReader({ spec, hasSeparateVolumes }: Service, name: string): boolean {
   return hasSeparateVolumes === true && !mayWrite(spec, name);

@@ -6,6 +6,7 @@ import { describe, it } from 'node:test';
 import { projectRoot } from '../../../platform/project.ts';
 import { NODE_ADDRESS, startLocalNode } from '../../daemon/local-node.ts';
 import { duringSuite } from '../../harness/during-suite.ts';
+import { eventually } from '../../harness/eventually.ts';
 import { ask } from '../docker-client.ts';
 
 const skip = process.getuid?.() === 0 ? false : 'needs root';
@@ -71,5 +72,18 @@ describe('the volumes of a service after skep stack deploy', { skip }, () => {
     const { deleted, keptCopies } = await prune();
     assert.deepEqual([deleted, keptCopies], [[], ['shop_data_monday', former, moved]]);
     assert.deepEqual((await prune('skep.snapshot.of=shop_data')).deleted, ['shop_data_monday']);
+  });
+
+  it('outlast a prune while a rollback would mount them', async () => {
+    skep('volume', 'create', 'shop_bare');
+    skep('service', 'update', '--no-resolve-image', '--mount-rm', '/bare', 'shop_db');
+    await eventually('the update to complete', async () => {
+      const { UpdateStatus } = JSON.parse((await ask(node.dockerSocket, 'GET', '/services/shop_db')).text);
+      return UpdateStatus?.State !== 'updating';
+    });
+    const prune = async () => (await node.local().pruneVolumes({ all: true, labels: [] })).deleted;
+    assert.deepEqual(await prune(), []);
+    skep('service', 'rm', 'shop_db');
+    assert.deepEqual(await prune(), ['shop_bare']);
   });
 });
