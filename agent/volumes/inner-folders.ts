@@ -20,12 +20,12 @@ import { nullIfMissing } from '../../platform/files.ts';
 import { requireResponsiveStorage } from '../../platform/remote-storage.ts';
 import { runProgram } from '../../platform/run-program.ts';
 import { type InnerFolder, isSamePlace } from './core/cover.ts';
-import type { VolumeRecord } from './core/volume-record.ts';
+import { hasStorage, type VolumeRecord } from './core/volume-record.ts';
 import { hasFiles, keepForGood } from './covers.ts';
 import { replaceRecord } from './volume-content.ts';
 import { syncVolume } from './volume-copy.ts';
 import { hasNoEntries } from './volume-folder.ts';
-import { runSerially, type VolumeTable } from './volume-table.ts';
+import { runSerially, usersOf, type VolumeTable } from './volume-table.ts';
 
 type Table = VolumeTable & { readonly copyBinaryPath: string };
 
@@ -92,26 +92,36 @@ function formerCovers({ records }: Table, inner: InnerFolder): readonly VolumeRe
     .sort((left, right) => left.createdAtMs - right.createdAtMs);
 }
 
+/** A cover hides a folder from one container only. Others, and the programs of nodes, may work with its files. */
+function mayHaveOtherUsers(table: Table, { cover }: InnerFolder): boolean {
+  const record = table.records.get(cover.volume);
+  return record === undefined || hasStorage(record) || usersOf(table, record.name).length > 1;
+}
+
 interface Place {
   readonly parent: FileHandle;
   readonly folder: FileHandle;
   readonly isMarked: boolean;
 }
 
-/** Gives the folder the files that the previous task has seen at its path, unless other tasks have filled it. */
+/** Gives the folder the files that the previous task has seen at its path, unless others have filled it. */
 async function inherit(table: Table, inner: InnerFolder, { parent, folder, isMarked }: Place): Promise<void> {
   const former = formerCovers(table, inner);
   const last = former.at(-1);
   if (last?.cover === undefined) return;
   const isTaken = last.cover.isEntering !== true && (await hasFiles(pathOf(folder)));
-  if (isTaken && !isMarked) {
+  const isInUse = isTaken && (isMarked || mayHaveOtherUsers(table, inner));
+  if (isTaken && !isInUse) {
     const aside = `${basename(inner.below)}_former_${timeStamp(table.nowMs())}`;
     await within(parent, aside, async (to) => {
       await to.chmod(0o700);
       await moveEntries(folder, to);
     });
   }
-  if (!isTaken || !isMarked) {
+  if (isInUse) {
+    const fields = { service: inner.cover.service, path: inner.cover.path, volume: last.name };
+    table.log('warn', 'A mount already has files, so those of the previous task stay in a volume.', fields);
+  } else {
     const entering = { ...last, cover: { ...last.cover, isEntering: true } };
     await runSerially(table, last.name, async () => {
       await replaceRecord(table, last.name, entering);
@@ -131,7 +141,8 @@ async function prepare(table: Table, inner: InnerFolder, parent: FileHandle): Pr
   try {
     await within(parent, name, async (folder) => {
       await inherit(table, inner, { parent, folder, isMarked });
-      if (await hasNoEntries(pathOf(folder))) await copyInto(table, inner.coverName, folder);
+      const isNew = isMarked ? await hasNoEntries(pathOf(folder)) : !(await hasFiles(pathOf(folder)));
+      if (isNew) await copyInto(table, inner.coverName, folder);
     });
   } catch (thrown) {
     if (!isMarked || !UNUSABLE.includes(systemCodeOf(thrown) ?? '')) throw thrown;

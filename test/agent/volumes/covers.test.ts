@@ -107,17 +107,20 @@ describe("an image's VOLUME below a mount of a task", { skip: reasonToSkip() }, 
 });
 
 describe('a VOLUME without files below a mount of a task', { skip: reasonToSkip() }, () => {
-  async function openEmpty(test: TestContext) {
+  async function openEmpty(test: TestContext, kind: 'volume' | 'bind' = 'volume') {
     const node = await openNode(test);
     const { place, store } = node;
     const layers = [await place.layer('empty', [{ name: 'data/db/sub/.keep', data: '' }])];
-    const spec = taskSpec({ container: { ...taskSpec().container, mounts: [NEST] } });
+    const source = kind === 'bind' ? `${place.folder}/srv` : 'nest';
+    const mounts = [{ kind, source, target: '/data', readOnly: false }];
+    const spec = taskSpec({ container: { ...taskSpec().container, mounts } });
     const hold = async (id: string) =>
-      (await store.hold(user(id), volumesOfTask(id), layers)).get('/data/db');
+      (await store.hold(user(id), volumesOfTask(id, mounts), layers)).get('/data/db');
     const uncover = (id: string, of = store) =>
       of.uncover(innerFoldersOf(task(id, 'db', 'RUNNING', { spec }), 'h1', { volumes: ['/data/db'] }));
     return {
       ...node,
+      source,
       hold,
       uncover,
       row: place.data('nest', 'db/row'),
@@ -158,6 +161,31 @@ describe('a VOLUME without files below a mount of a task', { skip: reasonToSkip(
     await runEarlierRelease('old');
     await begin('t2');
     assert.equal(readFileSync(row, 'utf8'), 'live');
+  });
+
+  it('takes no files away from a service whose image has no such VOLUME', async (test) => {
+    const { place, store, row, begin, runEarlierRelease, keptRows } = await openEmpty(test);
+    await runEarlierRelease('old');
+    await store.hold(user('other'), [wanted('nest')], []);
+    place.write(row, 'live');
+    await begin('t1');
+    assert.deepEqual([readFileSync(row, 'utf8'), keptRows()], ['live', ['old']]);
+  });
+
+  it('takes no files away from the node', async (test) => {
+    const { place, source, begin, runEarlierRelease, keptRows } = await openEmpty(test, 'bind');
+    place.write(`${source}/db/row`, 'live');
+    await runEarlierRelease('old');
+    await begin('t1');
+    assert.deepEqual([readFileSync(`${source}/db/row`, 'utf8'), keptRows()], ['live', ['old']]);
+  });
+
+  it('gets the owner and the folders of the image despite a placeholder', async (test) => {
+    const { place, source, hold, uncover } = await openEmpty(test, 'bind');
+    place.write(`${source}/db/.gitkeep`, '');
+    chownSync(`${await hold('t1')}`, 70, 70);
+    await uncover('t1');
+    assert.deepEqual([statSync(`${source}/db`).uid, readdirSync(`${source}/db`)], [70, ['.gitkeep', 'sub']]);
   });
 
   it('is not hidden by a later image with files, unless it has no data', async (test) => {
