@@ -16,7 +16,10 @@ const CHECK_PERIOD_MS = 50;
 
 export interface StoppingNode {
   readonly engine: Pick<Engine, 'network' | 'executor'> & {
-    readonly ingress: { readonly health: Pick<HealthPath, 'announceStop'>; leave(): Promise<void> };
+    readonly ingress: {
+      readonly health: Pick<HealthPath, 'announceStop' | 'setLeftOut'>;
+      leave(): Promise<void>;
+    };
   };
   readonly membership: SwarmLink;
   readonly containers: LocalContainers;

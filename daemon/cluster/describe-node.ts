@@ -86,7 +86,12 @@ export function describeNode(
   const generic = options.genericResources;
   const webServer = engine.ingress.webServer();
   const webProblems = engine.ingress.problems();
-  const unreached = { nodes: engine.network.peers.reported(), tasks: engine.ingress.silentTasks() };
+  const firewall = engine.network.peers.firewall();
+  const unreached = {
+    nodes: engine.network.peers.reported(),
+    tasks: engine.ingress.silentTasks(),
+    ...(firewall && { firewall }),
+  };
   return {
     hostname: options.hostname,
     runId: engine.executor.keeperInstance,
@@ -113,7 +118,7 @@ export function describeNode(
     ...(options.dashboard.address === ''
       ? {}
       : { dashboardAddress: dashboardAddressOf(options.dashboard, innerAddress ?? state.advertiseAddress) }),
-    ...(unreached.nodes.length + unreached.tasks.length === 0 ? {} : { unreached }),
+    ...(unreached.nodes.length + unreached.tasks.length === 0 && firewall === undefined ? {} : { unreached }),
     ...(webProblems.length === 0 ? {} : { webProblems: { items: webProblems } }),
     ...(symptoms.length === 0 ? {} : { symptoms: { items: symptoms } }),
     ...(addressReports && { addressReports }),

@@ -17,8 +17,11 @@ import type { Encryption } from '../../agent/network/encryption/encryption.ts';
 import { DEFAULT_API_PORT } from '../../lib/defaults.ts';
 import { describeError } from '../../lib/errors.ts';
 import { splitHostPort } from '../../lib/network/host-port.ts';
+import { encryptionStageOf, innerAddress, sendsEncrypted } from '../../lib/network/node-encryption.ts';
 import type { Seams } from '../../lib/seams.ts';
+import { runPeriodically } from '../../lib/time/timing.ts';
 import { authenticatePeer } from '../../manager/ca/authenticate.ts';
+import type { NodeSeams } from '../engine/engine.ts';
 import type { IdentityHolder } from '../identity/node-identity.ts';
 import type { DaemonOptions } from '../options/options.ts';
 import { isOnInterface } from './addresses.ts';
@@ -27,10 +30,15 @@ import type { NodeState } from './node-state.ts';
 
 /** The compression of layers between nodes; see docs/decisions/0012-images-between-nodes.md. */
 const COMPRESSION = 'zstd';
+const ASK_PEERS_PERIOD_MS = 5_000;
+const MAX_ASKED_PEERS = 5;
+/** Nodes find a new leader at different times. */
+const LEFT_OUT_ROUNDS = 3;
 
 export interface NodeTransferOptions extends Seams, Pick<TransferServerOptions, 'sendVolume' | 'isMember'> {
   readonly options: DaemonOptions;
   readonly state: NodeState;
+  readonly engine: Pick<NodeSeams['engine'], 'network' | 'ingress'>;
   readonly images: ImageStore & ImageExchange;
   readonly identities: IdentityHolder;
   readonly encryption: Pick<Encryption, 'innerAddress' | 'onChange'> | null;
@@ -56,7 +64,10 @@ function listenHost({ listenAddress, dataPathAddress }: NodeState): string {
 }
 
 /** Starts the transfer server. Returns null if it is disabled or fails to start, because a node can run without it. */
-async function startServer(dependencies: NodeTransferOptions): Promise<TransferServer | null> {
+async function startServer(
+  dependencies: NodeTransferOptions,
+  hasSession: () => boolean,
+): Promise<TransferServer | null> {
   const { options, state, images, identities, sendVolume, isMember, clock, log } = dependencies;
   if (options.transferPort === 0) return null;
   const { clusterId } = identities.current();
@@ -66,6 +77,7 @@ async function startServer(dependencies: NodeTransferOptions): Promise<TransferS
       images,
       sendVolume,
       isMember,
+      hasSession,
       tls: identities.current,
       onTlsChange: identities.watch,
       authenticate: (certificate) =>
@@ -90,6 +102,34 @@ function followInnerAddress(
   return encryption.onChange(() => server.listenAlsoOn(encryption.innerAddress()));
 }
 
+/**
+ * Fails the health path while most other nodes have a session and this one has none, because its routes grow old. A
+ * single one does not count: it may be a manager that nobody reaches. Returns a function that stops asking.
+ */
+function followSessionsOfPeers(
+  { options, state, engine, clock }: NodeTransferOptions,
+  client: PeerClient,
+  hasSession: () => boolean,
+): () => void {
+  const areOthersConnected = async (): Promise<boolean> => {
+    const { peers } = engine.network.networkState();
+    const own = peers.findIndex(({ id }) => id === state.nodeId);
+    const asked = [...peers.slice(own + 1), ...peers.slice(0, own)].slice(0, MAX_ASKED_PEERS);
+    const isEncrypted = sendsEncrypted(encryptionStageOf(peers[own]?.encryptionStage));
+    const answers = asked.map(({ id: nodeId, hostname, routerAddress, dataPathAddress }) => {
+      const host = isEncrypted ? innerAddress(routerAddress) : dataPathAddress;
+      const address = `${host}:${transferPortOf(options, state)}`;
+      return client.hasSession({ nodeId, hostname, address }, AbortSignal.timeout(ASK_PEERS_PERIOD_MS));
+    });
+    return (await Promise.all(answers)).filter(Boolean).length > Math.max(1, asked.length / 2);
+  };
+  let rounds = 0;
+  return runPeriodically(clock, ASK_PEERS_PERIOD_MS, async () => {
+    rounds = !hasSession() && (await areOthersConnected().catch(() => false)) ? rounds + 1 : 0;
+    engine.ingress.health.setLeftOut(rounds >= LEFT_OUT_ROUNDS);
+  });
+}
+
 function countingClient(client: PeerClient): { readonly client: PeerClient; receivedBytes(): number } {
   let receivedBytes = 0;
   return {
@@ -107,13 +147,15 @@ function countingClient(client: PeerClient): { readonly client: PeerClient; rece
 
 export async function startNodeTransfer(dependencies: NodeTransferOptions): Promise<NodeTransfer> {
   const { images, identities, clock, random, log } = dependencies;
-  const server = await startServer(dependencies);
+  const broker = createImageBrokerLink();
+  const hasSession = () => broker.current() !== null;
+  const server = await startServer(dependencies, hasSession);
   const stopFollowing = followInnerAddress(dependencies, server);
   const { clusterId } = identities.current();
   const { client, receivedBytes } = countingClient(
     createPeerClient({ clusterId, tls: identities.current, onTlsChange: identities.watch }),
   );
-  const broker = createImageBrokerLink();
+  const stopAsking = followSessionsOfPeers(dependencies, client, hasSession);
   const fetcher = createImageFetcher({
     exchange: images,
     client,
@@ -131,6 +173,7 @@ export async function startNodeTransfer(dependencies: NodeTransferOptions): Prom
     exchangedBytes: () => ({ sent: server?.sentBytes() ?? 0, received: receivedBytes() }),
     async close() {
       stopFollowing();
+      stopAsking();
       fetcher.close();
       client.close();
       await server?.close();

@@ -31,7 +31,7 @@ const VERSION_PERIOD_MS = 30_000;
 
 /** Controls this node's web server (HAProxy), which routes requests to services. Exists even outside a swarm. */
 export interface NodeIngress {
-  readonly health: Pick<HealthPath, 'status' | 'follow' | 'announceStop'>;
+  readonly health: Pick<HealthPath, 'status' | 'follow' | 'announceStop' | 'setLeftOut'>;
   apply(state: IngressState): void;
   /** Resolves when the web server routes requests according to the latest state. */
   applied(): Promise<void>;
@@ -74,7 +74,7 @@ export interface NodeIngressOptions extends Seams {
   readonly options: Pick<DaemonOptions, 'dataRoot' | 'runRoot' | 'web'>;
   /** The keeper's executable, which is also used to write the access log. */
   readonly keeperBinaryPath: string;
-  readonly peers: Pick<PeerWatch, 'isAvoided' | 'onAvoided' | 'reported' | 'onReported'>;
+  readonly peers: Pick<PeerWatch, 'isAvoided' | 'onAvoided' | 'reported' | 'firewall' | 'onReported'>;
   readonly networkApplied: () => Promise<unknown>;
 }
 

@@ -17,12 +17,14 @@ export function misses({ description }: Node, peer: Node): boolean {
 }
 
 function missesMost(nodes: Nodes, { description }: Node): boolean {
+  if (description?.unreached?.firewall !== undefined) return true;
   return 2 * (description?.unreached?.nodes.length ?? 0) >= nodes.size;
 }
 
 /** A test needs both directions, so both ends report a broken link. A dead peer does not, and has no vote. */
 function looksCutOff(nodes: Nodes, node: Node): boolean {
   if (!missesMost(nodes, node)) return false;
+  if (node.description?.unreached?.firewall !== undefined) return true;
   const peers = [...nodes.values()].filter(({ id }) => id !== node.id);
   const missed = peers.filter((peer) => misses(node, peer));
   return missed.filter((peer) => misses(peer, node)).length > peers.length - missed.length;

@@ -1,4 +1,5 @@
 import { groupBy } from '../lists.ts';
+import { OVERLAY_LINK, TASK_LINK_PREFIX } from '../network/link-names.ts';
 import { errorFinding, type Finding, okFinding, warningFinding } from './finding.ts';
 import {
   type FirewallUse,
@@ -48,16 +49,34 @@ function outcomesIn({ family, name, content = { rules: {}, sets: {} } }: FilterC
   return outcomesOf(content, name, family === 'ip6' ? { ...packet, version: 'ipv6' } : packet);
 }
 
+function isDropped(chain: FilterChain, packet: Packet): boolean {
+  const outcomes = outcomesIn(chain, packet);
+  return !outcomes.has('accept') && (chain.policy === 'drop' || !outcomes.has('end'));
+}
+
+/** Returns the name of a forward chain whose rules are known, and let nothing pass between tasks and the overlay. */
+export function chainThatCutsOff(chains: readonly FilterChain[]): string | undefined {
+  const task = `${TASK_LINK_PREFIX}0`;
+  const packets = [
+    { from: task, to: OVERLAY_LINK },
+    { from: OVERLAY_LINK, to: task },
+  ];
+  const found = chains.find(
+    (chain) =>
+      chain.family !== 'ip6' &&
+      chain.content !== undefined &&
+      packets.every((packet) => isDropped(chain, packet)),
+  );
+  return found && chainName(found);
+}
+
 /** Returns the needs whose packets a chain drops for certain. */
 function unmetNeeds(chain: FilterChain, needs: readonly Need[]): readonly Need[] {
   // Nodes talk to each other and answer DNS over IPv4.
   if (chain.family === 'ip6' && chain.hook === 'input') return [];
-  const isDropped = (packet: Packet) => {
-    const outcomes = outcomesIn(chain, packet);
-    return !outcomes.has('accept') && (chain.policy === 'drop' || !outcomes.has('end'));
-  };
   return needs.filter(
-    ({ hook, packets }) => hook === chain.hook && packets.some((all) => all.every(isDropped)),
+    ({ hook, packets }) =>
+      hook === chain.hook && packets.some((all) => all.every((packet) => isDropped(chain, packet))),
   );
 }
 

@@ -3,6 +3,7 @@ import { release } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { gunzip } from 'node:zlib';
+import { tryOr } from '../../lib/errors.ts';
 import { isForeign } from '../../lib/host-check/firewall-check.ts';
 import { WEB_PORTS } from '../../lib/host-check/firewall-needs.ts';
 import type {
@@ -49,6 +50,13 @@ async function withContent(chain: FilterChain): Promise<FilterChain> {
     // The table is gone or too large, so only the policy is known.
     return chain;
   }
+}
+
+/** Returns the forward chains to which Skep adds no rules; none if they cannot be read. */
+export async function readForeignForwardChains(): Promise<readonly FilterChain[]> {
+  const listing = await tryRun('nft', '-j', 'list', 'chains');
+  const chains = tryOr(() => firewallOf(listing?.stdout ?? '').chains, []);
+  return Promise.all(chains.filter((chain) => chain.hook === 'forward' && isForeign(chain)).map(withContent));
 }
 
 export async function readFirewall(): Promise<FirewallFacts> {

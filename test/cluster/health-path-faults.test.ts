@@ -9,7 +9,13 @@ const BREAK_OVERLAY = `nft 'add table inet broken
 add chain inet broken in { type filter hook input priority -10; }
 add rule inet broken in meta l4proto udp drop'`;
 
-it('the health path fails while the daemon is gone for long, or the overlay is broken', {
+const DROP_FORWARDED = `nft 'add table inet broken
+add chain inet broken through { type filter hook forward priority 0; policy drop; }'`;
+const BLOCK_MANAGERS = `nft 'add table inet broken
+add chain inet broken out { type filter hook output priority -10; }
+add rule inet broken out tcp dport 2377 drop'`;
+
+it('the health path fails while the daemon is gone for long, or a firewall cuts the node off', {
   skip,
 }, async (test) => {
   const cluster = await bringUp('health-faults', {
@@ -50,4 +56,14 @@ it('the health path fails while the daemon is gone for long, or the overlay is b
   await shell(cluster, 'h4', 'nft delete table inet broken');
   await startHost(cluster.name, 'h3');
   for (const host of cluster.hosts) await until(host, 'ok\n200');
+
+  await shell(cluster, 'h3', BLOCK_MANAGERS);
+  await shell(cluster, 'h4', DROP_FORWARDED);
+  for (const host of ['h4', 'h3']) await until(host, 'cut-off\n503');
+  assert.match(await requireSkep(cluster, 'h1', 'alert', 'ls'), /firewall of node h4/);
+  assert.deepEqual([await probe('h1'), await probe('h2')], ['ok\n200', 'ok\n200']);
+
+  await shell(cluster, 'h4', 'nft delete table inet broken');
+  await killHost(cluster.name, 'h1');
+  for (const host of ['h2', 'h3', 'h4']) await until(host, 'ok\n200');
 });

@@ -14,6 +14,7 @@ import {
   reachPath,
   readError,
   readReachAnswer,
+  SESSION_PATH,
   TAR_BYTES_HEADER,
 } from './core/wire.ts';
 import type { ImageSource } from './image-fetcher.ts';
@@ -55,6 +56,8 @@ export interface PeerClient {
   leave(source: ImageSource, signal: AbortSignal): Promise<void>;
   /** Asks `source` to connect to ports of this node. Throws NOT_FOUND when it runs an earlier version of Skep. */
   reach(source: ImageSource, ports: readonly number[], signal: AbortSignal): Promise<ReachAnswer>;
+  /** False also if the node does not answer, or runs an earlier version of Skep. */
+  hasSession(source: ImageSource, signal: AbortSignal): Promise<boolean>;
   close(): void;
 }
 
@@ -137,6 +140,11 @@ export function createPeerClient(options: PeerClientOptions): PeerClient {
       const request = { source, path: reachPath(ports), maxBytes: MAX_ERROR_BYTES, signal };
       return readReachAnswer(await fetchBody(pool, request));
     },
+    hasSession: (source, signal) =>
+      fetchBody(pool, { source, path: SESSION_PATH, maxBytes: 0, signal }).then(
+        () => true,
+        () => false,
+      ),
     close: pool.close,
   };
 }

@@ -61,6 +61,7 @@ export interface TransferServerOptions {
   readonly authenticate: (certificate: Uint8Array | null) => { readonly nodeId: string };
   /** Reports whether the managers list a node. The certificate of a removed one stays valid. */
   readonly isMember: (nodeId: string) => boolean;
+  readonly hasSession?: () => boolean;
   /** Sends a volume that was offered to a node. Throws when no volume is offered at the path. */
   readonly sendVolume: (path: string, nodeId: string, socket: Duplex) => Promise<void>;
   /** Port 0 chooses any free port. */
@@ -226,6 +227,9 @@ async function answer(state: ServerState, message: IncomingMessage, response: Se
       return sendPart(state, request, nodeId, response);
     case 'reach':
       return sendReach(state, request.ports, message.socket, response);
+    case 'session':
+      if (state.hasSession?.() !== true) throw new SkepError('UNAVAILABLE', 'this node has no session');
+      return void response.writeHead(200, { 'content-length': 0 }).end();
     case 'leave':
       state.slots = releaseSlot(state.slots, nodeId);
       response.writeHead(200, { 'content-length': 0 });

@@ -26,7 +26,7 @@ export interface HealthPathOptions {
   readonly delayMs: number;
   /** Resolves when the latest network state is in the kernel. */
   readonly networkApplied: () => Promise<unknown>;
-  readonly peers: Pick<PeerWatch, 'reported' | 'onReported'>;
+  readonly peers: Pick<PeerWatch, 'reported' | 'firewall' | 'onReported'>;
   readonly onChange: () => void;
   readonly clock: Clock;
   readonly log: Log;
@@ -39,6 +39,8 @@ export interface HealthPath {
   /** Must be called after the network has got a state from the managers. */
   awaitNetwork(): void;
   follow(session: SessionMessage): void;
+  /** Takes note of whether other nodes get new routes from the managers while this one does not. */
+  setLeftOut(isLeftOut: boolean): void;
   /** Fails the path for good. If it is probed, waits until balancers have noticed and open requests have ended. */
   announceStop(): Promise<void>;
   close(): void;
@@ -74,11 +76,15 @@ export async function openHealthPath(options: HealthPathOptions): Promise<Health
   let hasNetwork = earlier !== undefined && parseMap(earlier).get(HEALTH_KEY) !== 'starting';
   let session: SessionMessage | undefined;
   let isStopping = false;
+  let isLeftOut = false;
   let probedAtMs = Number.NEGATIVE_INFINITY;
   const state = (): HealthPathState => {
     if (isStopping) return 'stopping';
     if (!hasNetwork) return 'starting';
-    return session === undefined ? 'ok' : stateInSwarm(session, peers.reported().length > 0);
+    if (isLeftOut) return 'cut-off';
+    return session === undefined
+      ? 'ok'
+      : stateInSwarm(session, peers.reported().length > 0 || peers.firewall() !== undefined);
   };
   const isProbed = async () => {
     const seconds = /value=<(\d+)>/.exec((await askWorker(place, `get var ${PROBE_VARIABLE}`)) ?? '')?.[1];
@@ -106,6 +112,11 @@ export async function openHealthPath(options: HealthPathOptions): Promise<Health
       const before = state();
       session = message;
       if (state() !== before) onChange();
+    },
+    setLeftOut(value) {
+      if (value === isLeftOut) return;
+      isLeftOut = value;
+      onChange();
     },
     async announceStop() {
       isStopping = true;

@@ -1,10 +1,12 @@
 import type { NetworkState } from '../../../lib/domain/assignment.ts';
-import type { Unanswered } from '../../../lib/domain/objects.ts';
+import type { Unanswered, Unreached } from '../../../lib/domain/objects.ts';
 import { tryOr } from '../../../lib/errors.ts';
+import { chainThatCutsOff } from '../../../lib/host-check/firewall-check.ts';
 import { createListeners } from '../../../lib/listeners.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import type { Clock, Log } from '../../../lib/seams.ts';
 import { runPeriodically } from '../../../lib/time/timing.ts';
+import { readForeignForwardChains } from '../../../platform/host-facts/read-host-facts.ts';
 import { kernelText } from '../../../platform/host-facts/text-or-null.ts';
 import { OVERLAY_LINK } from '../core/names.ts';
 import {
@@ -28,6 +30,7 @@ const MAX_BLIND_ROUNDS = 10;
 const TRAFFIC_ROUNDS = 60;
 /** A node without traffic and suspects leaves out so many rounds after each. */
 const REST_ROUNDS = 4;
+const FIREWALL_PERIOD_MS = 30_000;
 
 /** Finds the nodes whose kernels do not answer this node over the overlay. */
 export interface PeerWatch {
@@ -35,6 +38,8 @@ export interface PeerWatch {
   isAvoided(nodeId: string): boolean;
   /** Returns the nodes that have been avoided for a while. */
   reported(): readonly Unanswered[];
+  /** Echo requests pass no forward chain, so those are read instead. */
+  firewall(): Unreached['firewall'];
   onAvoided(listener: () => void): () => void;
   onReported(listener: () => void): () => void;
   close(): void;
@@ -105,6 +110,17 @@ function runRound(state: State, options: PeerWatchOptions, hasTraffic: boolean):
   state.echoes?.send([...[...state.asked.values()].flat(), CONTROL_ADDRESS]);
 }
 
+function watchFirewall(state: State, clock: Clock, onChange: () => void) {
+  let current: Unreached['firewall'];
+  const stop = runPeriodically(clock, FIREWALL_PERIOD_MS, async () => {
+    const name = state.targets.size === 0 ? undefined : chainThatCutsOff(await readForeignForwardChains());
+    if (name === current?.name) return;
+    current = name === undefined ? undefined : { name, sinceMs: clock.nowMs() };
+    onChange();
+  });
+  return { current: () => current, stop };
+}
+
 export function watchPeers(options: PeerWatchOptions): PeerWatch {
   const state: State = {
     targets: new Map(),
@@ -115,6 +131,7 @@ export function watchPeers(options: PeerWatchOptions): PeerWatch {
     restedRounds: 0,
   };
   const [onAvoided, onReported] = [createListeners<[]>(), createListeners<[]>()];
+  const firewall = watchFirewall(state, options.clock, onReported.call);
   const readTraffic = followTraffic();
   let pending: Parameters<typeof targetsOf> | undefined;
   let avoided: ReadonlySet<string> = new Set();
@@ -146,10 +163,12 @@ export function watchPeers(options: PeerWatchOptions): PeerWatch {
     },
     isAvoided: (nodeId) => avoided.has(nodeId),
     reported: () => reportedNodes(state.rounds),
+    firewall: firewall.current,
     onAvoided: onAvoided.add,
     onReported: onReported.add,
     close() {
       stop();
+      firewall.stop();
       stopAsking(state);
     },
   };

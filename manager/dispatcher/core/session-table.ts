@@ -145,6 +145,7 @@ function versionOf({ engineVersion, logFormat = 0 }: NodeDescription): string {
 
 /** The maximum number of unreached nodes stored per node, because their sum grows with the square of all nodes. */
 const MAX_UNREACHED_KEPT = 100;
+const MAX_CHAIN_NAME_LENGTH = 200;
 
 /** Keeps nodes that are not down before the others, because only they delay the next stage. */
 function limitEncryption({ nodes }: StoreView, { stage, unreachedNodeIds }: NodeEncryption): NodeEncryption {
@@ -154,8 +155,12 @@ function limitEncryption({ nodes }: StoreView, { stage, unreachedNodeIds }: Node
   return { stage: encryptionStageOf(stage), unreachedNodeIds: kept.sort() };
 }
 
-function limitUnreached({ nodes, tasks }: Unreached): Unreached {
-  return { nodes: nodes.slice(0, MAX_UNREACHED_KEPT), tasks: tasks.slice(0, MAX_UNREACHED_KEPT) };
+function limitUnreached({ nodes, tasks, firewall }: Unreached): Unreached {
+  return {
+    nodes: nodes.slice(0, MAX_UNREACHED_KEPT),
+    tasks: tasks.slice(0, MAX_UNREACHED_KEPT),
+    ...(firewall && { firewall: { ...firewall, name: firewall.name.slice(0, MAX_CHAIN_NAME_LENGTH) } }),
+  };
 }
 
 function withLimits(view: StoreView, reported: NodeDescription): NodeDescription {

@@ -92,6 +92,7 @@ function obstacleOf(address: SwarmAddress, node: Node, nowMs: number): string | 
 
 function impairmentOf({ nodes }: AddressView, { id, description, behindSinceMs }: Node): string | undefined {
   if (behindSinceMs !== undefined) return 'it does not apply changes of the network';
+  if (description?.unreached?.firewall !== undefined) return 'its firewall drops the packets of tasks';
   const unreached = new Set(description?.unreached?.nodes.map((peer) => peer.id));
   const peers =
     unreached.size === 0 ? [] : [...nodes.values()].filter((peer) => peer.id !== id && !isAbsent(peer));

@@ -16,6 +16,8 @@ const IMAGES = '/v1/images/';
 const LAYERS = '/v1/layers/';
 /** Requested by a node that has finished fetching, to release its upload slot for other nodes. */
 export const LEAVE_PATH = '/v1/leave';
+/** Succeeds while the node has a session with the leader. */
+export const SESSION_PATH = '/v1/session';
 const REACH = '/v1/reach';
 const MAX_TRIED_PORTS = 8;
 const COMPRESSIONS = ['none', 'zstd'] as const;
@@ -32,6 +34,7 @@ export type TransferRequest =
       readonly part: LayerPart;
     }
   | { readonly kind: 'leave' }
+  | { readonly kind: 'session' }
   /** Asks whether the answering node can connect to these ports of the client. */
   | { readonly kind: 'reach'; readonly ports: readonly number[] };
 
@@ -89,6 +92,7 @@ function readByte(text: string | null): number {
 export function parsePath(path: string): TransferRequest {
   const [pathname = '', query = ''] = path.split('?');
   if (pathname === LEAVE_PATH) return { kind: 'leave' };
+  if (pathname === SESSION_PATH) return { kind: 'session' };
   if (pathname.startsWith(IMAGES)) {
     try {
       return { kind: 'image', reference: decodeURIComponent(pathname.slice(IMAGES.length)) };

@@ -93,6 +93,27 @@ function linkCondition(links: readonly BrokenLink[]): Condition | undefined {
   };
 }
 
+function firewallConditions({ nodes }: StoreView): readonly Condition[] {
+  return [...nodes.values()].flatMap((node) => {
+    const chain = node.description?.unreached?.firewall;
+    if (chain === undefined || isSilent(node)) return [];
+    const name = nodeName(node);
+    const sinceMs = chain.sinceMs - (node.clockOffset?.aheadMs ?? 0);
+    return {
+      key: `firewall/${node.id}`,
+      object: `node/${name}`,
+      stack: '',
+      kind: 'link-broken',
+      severity: 'critical',
+      summary: `the firewall of node ${name} drops the packets of its tasks`,
+      cause: `nftables chain ${chain.name}`,
+      help: `on ${name}: skep system check`,
+      sinceMs,
+      dueAtMs: sinceMs,
+    };
+  });
+}
+
 function taskConditions(view: StoreView): readonly Condition[] {
   const reports = [...view.nodes.values()].flatMap((node) =>
     reportsOf(node, 'tasks').flatMap(({ id, sinceMs }) => {
@@ -190,7 +211,11 @@ export function withReachConditions(view: StoreView, others: readonly Condition[
       : tasks.find((task) => kind === 'requests-fail' && task.serviceId === serviceId);
     return origin === undefined ? condition : { ...condition, causedBy: origin.key };
   });
-  const own = [...(link === undefined ? [] : [withOccurrence(link, down)]), ...tasks].map(
+  const own = [
+    ...(link === undefined ? [] : [withOccurrence(link, down)]),
+    ...firewallConditions(view),
+    ...tasks,
+  ].map(
     (origin): Condition =>
       explained.some(({ causedBy, severity }) => causedBy === origin.key && severity === 'critical')
         ? { ...origin, severity: 'critical' }
