@@ -1,4 +1,4 @@
-import { appendFile, lstat, mkdir, writeFile } from 'node:fs/promises';
+import { appendFile, lstat, mkdir, statfs, writeFile } from 'node:fs/promises';
 import { basename, dirname, join, relative, resolve } from 'node:path';
 import { literalPattern } from '../../../lib/backups/host-paths.ts';
 import {
@@ -29,6 +29,7 @@ import { whileSpaceRemains, whyNoRoom } from './spare-space.ts';
 import { placesIn, probeStorage } from './storage-traces.ts';
 
 const EXIT_SOME_FILES_UNREAD = 3;
+const OVERLAYFS_MAGIC = 0x794c7630;
 const FORGET_TIMEOUT_MS = 10 * 60_000;
 
 /** Reports whether a path has no file, or another one than at `sinceMs`. */
@@ -56,7 +57,7 @@ async function requireOnlyVanished(
 
 /** Returns the first folders whose content restic leaves out, such as subvolumes of Btrfs. */
 async function otherFileSystemsIn(folder: string, signal: AbortSignal): Promise<readonly string[]> {
-  const script = `find "$1" -xdev -type d -printf '%D %P\\0' | grep -azv "^$(stat -c %d "$1") " | head -zn 10`;
+  const script = `find "$1" -xdev -type d -printf '%D %P\\0' | grep -azv "^$(stat -c %d "$1") " | head -zn 100`;
   const found = await runProgram('sh', ['-c', script, 'sh', folder], { signal });
   return found.split('\0').flatMap((line) => /^\d+ (.+)$/s.exec(line)?.[1] ?? []);
 }
@@ -70,6 +71,17 @@ async function excludeFlags(
   return [...excluded, ...storageFolders.flatMap((place) => SWARM_PATHS.map((path) => join(place, path)))]
     .map((path) => join(realCwd, 'data', path))
     .flatMap((path) => ['--exclude', literalPattern(path)]);
+}
+
+/** Keeps restic on the file system of the folder. Its own flag would skip all files of an overlay, which have the devices of their layers. */
+async function fileSystemFlags(
+  folder: string,
+  skippedFolders: readonly string[],
+  cwd: string,
+): Promise<readonly string[]> {
+  if ((await statfs(folder)).type !== OVERLAYFS_MAGIC) return ['--one-file-system'];
+  const [realCwd = cwd] = await realPaths([cwd]);
+  return skippedFolders.flatMap((path) => ['--exclude', `${literalPattern(join(realCwd, 'data', path))}/*`]);
 }
 
 interface RepositoryPlace {
@@ -94,9 +106,8 @@ async function save(
       saved = { id: String(message.snapshot_id), ...size };
     }
   };
-  // The one file system is that of `data`, also if other storage is mounted there.
   const args = [
-    ...['backup', 'data', '--json', '--one-file-system', '--host', volume],
+    ...['backup', 'data', '--json', '--host', volume],
     ...tags.flatMap((tag) => ['--tag', tag]),
     ...(readsAll ? ['--force'] : []),
   ];
@@ -110,7 +121,7 @@ async function save(
   const hasOtherName = basename(folder) !== 'data';
   const cwd = hasOtherName ? join(memory, 'linked') : dirname(folder);
   if (hasOtherName) await mkdir(join(cwd, 'data'), { recursive: true, mode: 0o700 });
-  args.push(...(await excludeFlags(saving, cwd)));
+  args.push(...(await excludeFlags(saving, cwd)), ...(await fileSystemFlags(folder, skippedFolders, cwd)));
   const sinceMs = Date.now();
   const end = await runResticUnchecked(access, args, {
     signal,

@@ -171,6 +171,18 @@ describe('a backup', { skip: reasonToSkip(), concurrency: 2 }, () => {
     assert.equal((await list()).length, 1);
   });
 
+  it('has the files of an overlay, which are on another device than their folders', async (test) => {
+    const { place, backUp } = await openNode(test);
+    const data = dirname(place.data('data', 'rows'));
+    const shell = (script: string) => execFileSync('sh', ['-ec', script, data], { cwd: place.folder });
+    shell(`mkdir lower top; mount -t tmpfs skep-test top; mkdir top/upper top/work; echo 1 >lower/old
+      mount -t overlay -o lowerdir=lower,upperdir=top/upper,workdir=top/work,xino=off skep-test "$0"
+      cd "$0"; echo 2 >new; mkdir sub; mount -t tmpfs skep-test sub; echo 3 >sub/.other`);
+    const { fileCount, warning } = await backUp().finally(() => shell('umount --recursive "$0" top'));
+    assert.equal(fileCount, 2);
+    assert.match(warning ?? '', /lacks the files in "sub"/);
+  });
+
   it('succeeds with a warning while files come and go', async (test) => {
     const { place, backUp } = await openNode(test);
     const script = 'while :; do seq 2000 | xargs touch; seq 2000 | xargs rm; done';
