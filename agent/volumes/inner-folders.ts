@@ -164,6 +164,10 @@ async function uncover(table: Table, inner: InnerFolder): Promise<boolean> {
     root = await open(top, constants.O_DIRECTORY);
     // A missing subpath has to fail the start.
     await lstat(join(pathOf(root), subpath));
+    if (inner.isReadOnly) {
+      await lstat(join(pathOf(root), subpath, dirname(below), `${MARK_PREFIX}${basename(below)}`));
+      return true;
+    }
     return await within(root, dirname(join('/', subpath, below)), (parent) => prepare(table, inner, parent));
   } catch (cause) {
     if (UNUSABLE.includes(systemCodeOf(cause) ?? '')) return false;

@@ -20,15 +20,20 @@ interface HiddenPath {
   readonly mount: Exclude<Mount, { kind: 'tmpfs' }>;
 }
 
-export function hiddenPaths(mounts: readonly Mount[], image: ImageVolumes): readonly HiddenPath[] {
+export function innerPaths(mounts: readonly Mount[], image: ImageVolumes): readonly HiddenPath[] {
   const innermostFirst = mounts
     .map((mount) => ({ mount, prefix: `${normalizePath(mount.target)}/` }))
     .sort((left, right) => right.prefix.length - left.prefix.length);
   return imageVolumeTargets(mounts, image).flatMap((path) => {
     const mount = innermostFirst.find(({ prefix }) => path.startsWith(prefix))?.mount;
-    if (mount === undefined || mount.kind === 'tmpfs' || mount.source === '' || mount.readOnly) return [];
+    if (mount === undefined || mount.kind === 'tmpfs' || mount.source === '') return [];
     return { path, mount, volume: mount.kind === 'volume' ? mount.source : '' };
   });
+}
+
+/** Leaves out those below read-only mounts, where a task expects to keep nothing. */
+export function hiddenPaths(mounts: readonly Mount[], image: ImageVolumes): readonly HiddenPath[] {
+  return innerPaths(mounts, image).filter(({ mount }) => !mount.readOnly);
 }
 
 /**

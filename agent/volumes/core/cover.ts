@@ -24,6 +24,7 @@ export interface InnerFolder {
   /** The name of the volume, or the path on the node. */
   readonly source: string;
   readonly subpath: string;
+  readonly isReadOnly: boolean;
   /** The path from the mount to the folder. */
   readonly below: string;
 }

@@ -197,6 +197,18 @@ describe('a VOLUME without files below a mount of a task', { skip: reasonToSkip(
     assert.deepEqual(await uncover('t2'), ['/data/db']);
   });
 
+  it('shows its data to a task that only reads the mount', async (test) => {
+    const { place, store, row, hold, begin } = await openEmpty(test);
+    const spec = taskSpec({ container: { ...taskSpec().container, mounts: [{ ...NEST, readOnly: true }] } });
+    const read = () =>
+      store.uncover(innerFoldersOf(task('r', 'dump', 'RUNNING', { spec }), 'h1', { volumes: ['/data/db'] }));
+    await hold('r');
+    place.write(row, 'mine');
+    assert.deepEqual(await read(), []);
+    await begin('t1');
+    assert.deepEqual(await read(), ['/data/db']);
+  });
+
   it('follows no link out of the mount', async (test) => {
     const { place, begin, runEarlierRelease } = await openEmpty(test);
     await runEarlierRelease('old');

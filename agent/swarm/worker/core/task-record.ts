@@ -1,4 +1,4 @@
-import { hiddenPaths, type ImageVolumes } from '../../../../lib/containers/anonymous-volumes.ts';
+import { hiddenPaths, type ImageVolumes, innerPaths } from '../../../../lib/containers/anonymous-volumes.ts';
 import {
   hasReached,
   isTerminal,
@@ -193,13 +193,13 @@ export function innerFoldersOf(
   image: ImageVolumes,
 ): readonly InnerFolder[] {
   const wanted = volumesOf(task, nodeHostname, image);
-  return hiddenPaths(mainContainerOf(task.spec).mounts, image).flatMap(({ path, mount }) => {
-    const found = wanted.find(({ target }) => target === path);
-    if (found?.cover === undefined) return [];
+  return innerPaths(mainContainerOf(task.spec).mounts, image).map(({ path, mount, volume }) => {
+    const source = expandTemplate(mount.source, { task, nodeHostname });
     return {
-      coverName: found.name,
-      cover: found.cover,
-      source: expandTemplate(mount.source, { task, nodeHostname }),
+      coverName: wanted.find(({ target }) => target === path)?.name ?? '',
+      cover: { path, volume: volume && source, service: task.serviceName, slot: task.slot },
+      source,
+      isReadOnly: mount.readOnly,
       subpath: mount.kind === 'volume' ? (mount.subpath ?? '') : '',
       below: path.slice(normalizePath(mount.target).length),
     };
