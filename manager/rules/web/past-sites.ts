@@ -2,13 +2,14 @@
 
 import type { Change, Deploy, RecordedService, Service, ServiceSpec } from '../../../lib/domain/objects.ts';
 import { claimedAddresses, isWebService, webSettingsOf } from '../../../lib/ingress/ingress.ts';
+import { covers } from '../../../lib/ingress/matches.ts';
+import type { RouteTable } from '../../../lib/ingress/route-table.ts';
 import { type Site, type SitePast, shareVisitors, sitesIn } from '../../../lib/ingress/withdrawn-access.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { isSameRun } from '../../../lib/services/deploys.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
 import { unpackRecord } from '../../../proto/packed-spec.ts';
 import type { StoreView } from '../../store/store.ts';
-import { areOfOneTeam, redirectedTo } from './merged-sites.ts';
 import { routesOf } from './web-routes.ts';
 
 export function recordedServices({ wayBack, packedRecord }: Deploy): readonly RecordedService[] {
@@ -137,4 +138,28 @@ export function sitePastOf(view: StoreView, stack: string): SitePast {
     sitesBeside: (ended) => before[endingOf(deploys, ended)]?.(),
     mergedInto: (ended) => [...redirectedTo(routesOf(view), ended), ...heirsElsewhere(view, deploys, ended)],
   };
+}
+
+/** Returns the sites to which the host of an ended one redirects its path. */
+function redirectedTo(table: RouteTable, { match }: Site): readonly Site[] {
+  const hosts = [...table.values()]
+    .flatMap(({ web }) => web.routes)
+    .filter(({ matches }) => matches.some((other) => other.host === match.host && covers(other, match)))
+    .flatMap(({ steps }) => steps.flatMap(({ otherHost }) => otherHost ?? []));
+  if (hosts.length === 0) return [];
+  const sites = sitesIn(
+    table,
+    [...table.values()].map(({ name }) => name),
+  );
+  return hosts.flatMap((host) =>
+    sites
+      .filter((site) => covers(site.match, { ...match, host, scheme: site.match.scheme }))
+      .sort((left, right) => right.match.priority - left.match.priority)
+      .slice(0, 1),
+  );
+}
+
+/** A limited user must neither narrow the sites of others, nor learn their users. */
+function areOfOneTeam(one: Deploy, other: Deploy): boolean {
+  return one.author === other.author || (one.isLimited !== true && other.isLimited !== true);
 }
