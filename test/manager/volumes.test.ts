@@ -8,7 +8,7 @@ import {
   listClusterVolumes,
   templateWarnings,
 } from '../../manager/rules/volumes/volume-rules.ts';
-import { serviceSpec } from './api/cluster-samples.ts';
+import { nodeImage, serviceSpec } from './api/cluster-samples.ts';
 import { createSwarm, host, mounting, NAMES } from './volume-swarm.ts';
 
 describe('a volume of a service with one task', () => {
@@ -34,6 +34,19 @@ describe('a volume of a service with one task', () => {
     swarm.setState(home, 'ready');
     swarm.agents.run(10_000);
     assert.deepEqual(swarm.places(), [home, home, home]);
+  });
+
+  it('does not move to an earlier release that would hide its files', () => {
+    const spec = mounting('db');
+    const { image, imageId = 'sha256:1', mounts } = spec.task.container;
+    const images = [{ ...nodeImage(imageId, image), volumes: [`${mounts[0]?.target}/db`] }];
+    const first = host('h1', ['data'], 9);
+    const swarm = createSwarm([
+      { ...first, description: { ...(first.description ?? assert.fail()), images } },
+      host('h2', [], 8),
+    ]);
+    swarm.create(spec);
+    assert.throws(() => swarm.move('h2'), /hides a VOLUME/);
   });
 
   it('is on a node that already has a volume with this name', () => {

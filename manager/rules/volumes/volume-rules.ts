@@ -5,6 +5,7 @@ import { failedPrecondition, invalidArgument, notFound, SkepError } from '../../
 import { groupBy } from '../../../lib/lists.ts';
 import { nodeMatches, parseConstraints } from '../../../lib/placement/placement.ts';
 import { isSameData } from '../../../lib/same-data.ts';
+import { hiddenInVolume } from '../../../lib/services/hidden-volumes.ts';
 import { platformObstacle } from '../../../lib/services/image-platforms.ts';
 import { validReplicas } from '../../../lib/services/replicated-volumes.ts';
 import { isPerNode } from '../../../lib/services/service-mode.ts';
@@ -168,6 +169,20 @@ function requireTransferSupport(node: Node, name: string): void {
   }
 }
 
+/** An earlier release would cover the files below a VOLUME of the image with an empty folder. */
+function requireSameView(view: StoreView, name: string, from: Node, to: Node): void {
+  if (
+    !nodeHas(from, 'innerFolders') ||
+    nodeHas(to, 'innerFolders') ||
+    hiddenInVolume(view, name).length === 0
+  )
+    return;
+  throw failedPrecondition(
+    `volume ${name} cannot be moved: node ${nodeName(to)} has an earlier version of Skep, which hides a VOLUME of the image in it`,
+    { help: 'upgrade it first' },
+  );
+}
+
 /** Returns the volumes that must move together, because a task mounts several of them. */
 function volumesToMove(view: StoreView, first: Volume): readonly Volume[] {
   const found = new Map([[first.id, first]]);
@@ -216,6 +231,7 @@ export function moveVolumeRule(
   }
   requireTransferSupport(from, name);
   requireTransferSupport(to, name);
+  for (const each of volumes) requireSameView(view, each.spec.name, from, to);
   requireMovableCopies(
     view,
     volumes.filter(({ nodeId }) => nodeId !== to.id),
