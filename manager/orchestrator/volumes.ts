@@ -9,7 +9,7 @@ import {
 import { specsInUse } from '../../lib/services/references.ts';
 import { isJob } from '../../lib/services/service-mode.ts';
 import { copiesInUse, isUsingVolumes } from '../../lib/services/task-volumes.ts';
-import { isFolderMount, mayWrite, namedMounts, ownVolumeNames } from '../../lib/services/volume-mounts.ts';
+import { isFolderMount, namedMounts, ownVolumeNames } from '../../lib/services/volume-mounts.ts';
 import { handedOver, nodeVolumeOf } from '../rules/volumes/node-volumes.ts';
 import { stopReasonOf } from '../rules/volumes/volume-holds.ts';
 import {
@@ -33,9 +33,9 @@ import {
 import {
   createMountLookup,
   createTaskLookup,
-  isSpreadReader,
   servicesMounting,
   type TaskLookup,
+  yieldsToWriter,
 } from '../rules/volumes/volume-users.ts';
 import { managersHave } from '../store/core/manager-formats.ts';
 import type { Decide, Focus, StoreView } from '../store/store.ts';
@@ -143,8 +143,7 @@ function untrackedNames(view: StoreView, focus: Focus | undefined): ReadonlySet<
  */
 function trackedVolume(view: StoreView, name: string, nowMs: number): Volume | undefined {
   const users = servicesMounting(view, name);
-  const hasWriter = users.some(({ spec }) => mayWrite(spec, name));
-  const services = users.filter((user) => !hasWriter || !isSpreadReader(user, name));
+  const services = users.filter((user) => !users.some(({ spec }) => yieldsToWriter(view, user, spec, name)));
   const isOwn = (service: Service): boolean => ownVolumeNames(service).includes(name);
   if (!services.every(isOwn)) return undefined;
   const tasks = services.flatMap(({ id }) => view.tasksOfService(id));

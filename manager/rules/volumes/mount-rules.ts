@@ -27,7 +27,6 @@ import {
   hasOneTask,
   isOnMachine,
   mayMount,
-  mayWrite,
   namedMounts,
   volumeMounts,
 } from '../../../lib/services/volume-mounts.ts';
@@ -54,7 +53,7 @@ import {
 } from './volume-places.ts';
 import { downNodeAdvice } from './volume-rules.ts';
 import { undecidedNames } from './volume-tracking.ts';
-import { isSpreadReader, servicesMounting, volumesOfTask } from './volume-users.ts';
+import { servicesMounting, volumesOfTask, yieldsToWriter } from './volume-users.ts';
 
 /*
  * What the volumes that a service mounts mean for it: which of them the managers track, what the user should know about
@@ -77,8 +76,7 @@ export function volumesOfNewMounts(
   const stored = new Set(before === undefined ? [] : volumeMounts(before.task).map(({ source }) => source));
   const isUnused = (name: string): boolean =>
     servicesMounting(view, name).every(
-      (user) =>
-        mayWrite(spec, name) && isSpreadReader(user, name) && view.tasksOfService(user.id).length === 0,
+      (user) => yieldsToWriter(view, user, spec, name) && view.tasksOfService(user.id).length === 0,
     );
   return folderVolumeNames(spec.task)
     .filter((name) => !stored.has(name) && !view.volumes.has(name) && isUnused(name))
@@ -100,9 +98,7 @@ export function withSeparateVolumes(view: StoreView, service: Service, before: S
   const isSeparate = ({ spec, hasSeparateVolumes }: Service) =>
     hasSeparateVolumes === true || !hasOneTask(spec);
   const deciding = (name: string) =>
-    servicesMounting(view, name).filter(
-      (user) => !mayWrite(service.spec, name) || !isSpreadReader(user, name),
-    );
+    servicesMounting(view, name).filter((user) => !yieldsToWriter(view, user, service.spec, name));
   const users = [service, ...names.flatMap(deciding)];
   const wasSeparate = before !== undefined && isSeparate(before);
   return names.length > 0 && (wasSeparate || users.some(isSeparate))
@@ -194,7 +190,9 @@ function sharingWarnings(
 function readerWarnings(view: StoreView, service: Service): readonly string[] {
   const { spec, hasSeparateVolumes } = service;
   const hasFollowers = (name: string): boolean =>
-    servicesMounting(view, name).some((user) => isSpreadReader(user, name) && !isPerNode(user.spec.mode));
+    servicesMounting(view, name).some(
+      (user) => yieldsToWriter(view, user, spec, name) && !isPerNode(user.spec.mode),
+    );
   return (hasSeparateVolumes === true ? [] : untrackedNames(view, spec))
     .filter(hasFollowers)
     .map(

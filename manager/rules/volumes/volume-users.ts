@@ -1,8 +1,17 @@
 // The services and tasks that mount a volume, by its name or through a template.
 
-import { isTerminal, isWanted, type Service, type Task, type Volume } from '../../../lib/domain/objects.ts';
+import {
+  isTerminal,
+  isWanted,
+  type Service,
+  type ServiceSpec,
+  type Task,
+  type Volume,
+} from '../../../lib/domain/objects.ts';
 import { taskName } from '../../../lib/identifiers.ts';
 import { addValue, groupBy, type Multimap } from '../../../lib/lists.ts';
+import { nodeMatches, parseConstraints } from '../../../lib/placement/placement.ts';
+import { maxReplicasOf } from '../../../lib/services/autoscale.ts';
 import { REFERENCES, specsInUse } from '../../../lib/services/references.ts';
 import { isPerNode } from '../../../lib/services/service-mode.ts';
 import {
@@ -50,9 +59,28 @@ export function previousWriters({ services }: Services, name: string): readonly 
   );
 }
 
-/** Reports whether a service reads the folder of any node. It has no say in whether the data of a writer exists once. */
-export function isSpreadReader({ spec, hasSeparateVolumes }: Service, name: string): boolean {
-  return hasSeparateVolumes === true && !mayWrite(spec, name);
+/** Reports whether all replicas of a service could run on whichever node the writer gets. */
+function canFollow({ nodes }: StoreView, spec: ServiceSpec, writer: ServiceSpec): boolean {
+  const { constraints, maxReplicasPerNode } = spec.task.placement;
+  const hasHostPort = spec.endpoint.ports.some(
+    ({ publishMode, publishedPort }) => publishMode === 'host' && publishedPort !== 0,
+  );
+  const limit = hasHostPort ? 1 : maxReplicasPerNode;
+  if (limit > 0 && maxReplicasOf(spec) > limit) return false;
+  const own = parseConstraints(constraints);
+  const ofWriter = parseConstraints(writer.task.placement.constraints);
+  return [...nodes.values()].every((node) => !nodeMatches(ofWriter, node) || nodeMatches(own, node));
+}
+
+/** Reports whether a service reads the folder of any node, and can still run if the data of the writer exists once. */
+export function yieldsToWriter(
+  view: StoreView,
+  { spec, hasSeparateVolumes }: Service,
+  writer: ServiceSpec,
+  name: string,
+): boolean {
+  if (hasSeparateVolumes !== true || mayWrite(spec, name) || !mayWrite(writer, name)) return false;
+  return isPerNode(spec.mode) || canFollow(view, spec, writer);
 }
 
 /** Returns a function that finds the services whose tasks may mount a volume, also with a version that may return. */

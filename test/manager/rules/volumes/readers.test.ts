@@ -6,12 +6,12 @@ import { createSwarm, mounting, NAMES } from '../../volume-swarm.ts';
 
 const THREE: ServiceMode = { kind: 'replicated', replicas: 3 };
 
-function reader(mode: ServiceMode, maxReplicasPerNode = 0): ServiceSpec {
+function reader(mode: ServiceMode, limits: Partial<ServiceSpec['task']['placement']> = {}): ServiceSpec {
   const { container, placement, ...task } = mounting('web').task;
   const mounts = container.mounts.map((mount) => ({ ...mount, readOnly: true }));
   return mounting('web', {
     mode,
-    task: { ...task, container: { ...container, mounts }, placement: { ...placement, maxReplicasPerNode } },
+    task: { ...task, container: { ...container, mounts }, placement: { ...placement, ...limits } },
   });
 }
 
@@ -43,13 +43,46 @@ describe('the only writer of a volume', () => {
     }
   }
 
-  it('names the readers that have to follow it, and stops none that cannot', () => {
+  it('names the readers that have to follow it', () => {
     const swarm = createSwarm();
-    swarm.create(reader(THREE, 1));
+    swarm.create(reader(THREE));
     assert.match(swarm.create(mounting('db')).join(), /its readers have to run there too/);
-    swarm.agents.run(600_000);
-    assert.deepEqual(nodesOf(swarm, 'web'), NAMES);
   });
+});
+
+describe('readers that cannot follow a later writer', () => {
+  const plain = reader(THREE);
+  const ports = [{ protocol: 'tcp', targetPort: 80, publishedPort: 8080, publishMode: 'host' }] as const;
+  const readers: Readonly<Record<string, ServiceSpec>> = {
+    'one replica per node': reader(THREE, { maxReplicasPerNode: 1 }),
+    'a constraint': reader(THREE, { constraints: ['node.id!=h1'] }),
+    'a host port': { ...plain, endpoint: { ...plain.endpoint, ports } },
+  };
+  const { task } = mounting('db');
+  const writer = mounting('db', {
+    task: { ...task, placement: { ...task.placement, constraints: ['node.id==h1'] } },
+  });
+
+  for (const [limit, spec] of Object.entries(readers)) {
+    for (const isRunning of [false, true]) {
+      it(`${isRunning ? 'are updated' : 'start'} with ${limit}`, () => {
+        const swarm = createSwarm();
+        if (isRunning) swarm.create(spec);
+        else swarm.plane.apply(createServiceRule(swarm.plane.view, swarm.context(), spec).changes);
+        const warnings = swarm.create(writer);
+        if (isRunning) swarm.update('web', { ...spec, task: { ...spec.task, forceUpdate: 1 } });
+        swarm.agents.run(120_000);
+        const running = [...swarm.plane.view.tasks.values()].filter(
+          ({ serviceName, status }) => serviceName === 'web' && status.state === 'RUNNING',
+        );
+        assert.deepEqual(
+          running.map((one) => one.spec.forceUpdate),
+          Array(3).fill(Number(isRunning)),
+        );
+        assert.match(warnings.join(), /finds other data whenever it changes nodes/);
+      });
+    }
+  }
 });
 
 describe('a service with one task beside several writers', () => {
