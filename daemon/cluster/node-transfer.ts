@@ -18,7 +18,7 @@ import { DEFAULT_API_PORT } from '../../lib/defaults.ts';
 import { describeError } from '../../lib/errors.ts';
 import { splitHostPort } from '../../lib/network/host-port.ts';
 import { encryptionStageOf, innerAddress, sendsEncrypted } from '../../lib/network/node-encryption.ts';
-import type { Seams } from '../../lib/seams.ts';
+import type { Clock, Seams } from '../../lib/seams.ts';
 import { runPeriodically } from '../../lib/time/timing.ts';
 import { authenticatePeer } from '../../manager/ca/authenticate.ts';
 import type { NodeSeams } from '../engine/engine.ts';
@@ -123,11 +123,27 @@ function followSessionsOfPeers(
     });
     return (await Promise.all(answers)).filter(Boolean).length > Math.max(1, asked.length / 2);
   };
+  const looksLeftOut = async () => !hasSession() && (await areOthersConnected().catch(() => false));
+  return followLeftOut(clock, looksLeftOut, engine.ingress.health.setLeftOut);
+}
+
+/** Returns a function that stops, and takes the report back: the health path outlasts the node's time in a swarm. */
+export function followLeftOut(
+  clock: Clock,
+  looksLeftOut: () => Promise<boolean>,
+  report: (isLeftOut: boolean) => void,
+): () => void {
   let rounds = 0;
-  return runPeriodically(clock, ASK_PEERS_PERIOD_MS, async () => {
-    rounds = !hasSession() && (await areOthersConnected().catch(() => false)) ? rounds + 1 : 0;
-    engine.ingress.health.setLeftOut(rounds >= LEFT_OUT_ROUNDS);
+  let isStopped = false;
+  const stop = runPeriodically(clock, ASK_PEERS_PERIOD_MS, async () => {
+    rounds = (await looksLeftOut()) ? rounds + 1 : 0;
+    if (!isStopped) report(rounds >= LEFT_OUT_ROUNDS);
   });
+  return () => {
+    isStopped = true;
+    stop();
+    report(false);
+  };
 }
 
 function countingClient(client: PeerClient): { readonly client: PeerClient; receivedBytes(): number } {
