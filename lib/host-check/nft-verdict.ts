@@ -99,7 +99,8 @@ function verdictsOf(rule: readonly unknown[], packet: Packet, table: NftTable): 
   const skipped: null[] = [];
   for (const statement of rule) {
     const has = (name: string) => field(statement, name) !== undefined;
-    if (['accept', 'drop', 'reject', 'return', 'jump', 'goto'].some(has)) return [...skipped, statement];
+    if (['accept', 'drop', 'reject', 'return', 'jump', 'goto', 'queue'].some(has))
+      return [...skipped, statement];
     if (has('vmap')) return [...skipped, ...mappedVerdicts(field(statement, 'vmap'), packet, table)];
     if (WITHOUT_EFFECT.some(has)) continue;
     const answer = has('match') ? matches(field(statement, 'match'), packet, table) : undefined;
@@ -132,6 +133,7 @@ export function outcomesOf(table: NftTable, chain: string, packet: Packet): Read
     if (jump !== undefined)
       return [...walk(`${jump}`, depth + 1)].map((each) => (each === 'end' ? 'next' : each));
     if (field(verdict, 'accept') !== undefined) return ['accept'];
+    if (field(verdict, 'queue') !== undefined) return ['accept', 'drop'];
     if (field(verdict, 'return') !== undefined) return ['end'];
     return ['drop', 'reject'].some((name) => field(verdict, name) !== undefined) ? ['drop'] : ['next'];
   }

@@ -12,6 +12,7 @@ import { OVERLAY_LINK } from '../core/names.ts';
 import {
   afterRound,
   avoidedNodes,
+  forwardsPackets,
   NO_ROUNDS,
   type PeerRounds,
   planRound,
@@ -53,6 +54,7 @@ interface PeerWatchOptions {
 
 interface State {
   targets: ReadonlyMap<string, Target>;
+  isForwarding: boolean;
   rounds: PeerRounds;
   asked: ReadonlyMap<string, readonly string[]>;
   echoes: Echoes | undefined;
@@ -113,7 +115,7 @@ function runRound(state: State, options: PeerWatchOptions, hasTraffic: boolean):
 function watchFirewall(state: State, clock: Clock, onChange: () => void) {
   let current: Unreached['firewall'];
   const stop = runPeriodically(clock, FIREWALL_PERIOD_MS, async () => {
-    const name = state.targets.size === 0 ? undefined : chainThatCutsOff(await readForeignForwardChains());
+    const name = state.isForwarding ? chainThatCutsOff(await readForeignForwardChains()) : undefined;
     if (name === current?.name) return;
     current = name === undefined ? undefined : { name, sinceMs: clock.nowMs() };
     onChange();
@@ -124,6 +126,7 @@ function watchFirewall(state: State, clock: Clock, onChange: () => void) {
 export function watchPeers(options: PeerWatchOptions): PeerWatch {
   const state: State = {
     targets: new Map(),
+    isForwarding: false,
     rounds: NO_ROUNDS,
     asked: new Map(),
     echoes: undefined,
@@ -140,6 +143,7 @@ export function watchPeers(options: PeerWatchOptions): PeerWatch {
     if (pending !== undefined) {
       const targets = targetsOf(...pending);
       state.targets = new Map(targets.map((one) => [one.id, one]));
+      state.isForwarding = targets.length > 0 && forwardsPackets(...pending);
       havePeersTasks = targets.some(({ hasTasks }) => hasTasks);
     }
     const hasTraffic = havePeersTasks && readTraffic();

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { describe, it } from 'node:test';
-import { firewallFindings } from '../../../lib/host-check/firewall-check.ts';
+import { chainThatCutsOff, firewallFindings } from '../../../lib/host-check/firewall-check.ts';
 import type { FirewallUse } from '../../../lib/host-check/firewall-needs.ts';
 import { firewallOf } from '../../../lib/host-check/machine-texts.ts';
 import { parseNftTable } from '../../../lib/host-check/nft-verdict.ts';
@@ -20,14 +20,18 @@ function ruleset(input = '', forward = '', table = 'filter'): string {
   return `table inet ${table} {\n${chain('input', input)}\n${chain('forward', forward)}\n}\n`;
 }
 
-/** Loads rules in a new network namespace, runs commands there, and returns the problems that remain. */
-function problems(rules: string, use = USE, commands: readonly string[] = []) {
+/** Loads rules in a new network namespace, runs commands there, and returns its chains. */
+function chainsOf(rules: string, commands: readonly string[] = []) {
   const script = ['set -e', 'nft -f -', ...commands, 'nft -j list ruleset'].join('\n');
   const listing = execFileSync('unshare', ['-n', 'sh', '-c', `cat | (${script})`], {
     input: rules,
     encoding: 'utf8',
   });
-  const chains = firewallOf(listing).chains.map((chain) => ({ ...chain, content: parseNftTable(listing) }));
+  return firewallOf(listing).chains.map((chain) => ({ ...chain, content: parseNftTable(listing) }));
+}
+
+function problems(rules: string, use = USE, commands: readonly string[] = []) {
+  const chains = chainsOf(rules, commands);
   return firewallFindings({ ...PROGRAMS, hasUfw: false, chains }, use).filter(
     ({ state }) => state !== 'fine',
   );
@@ -113,4 +117,31 @@ describe('the check of ufw', () => {
     ]);
     assert.deepEqual(remedies([80, 443], [2377, 2378]), ['']);
   });
+});
+
+describe('a forward chain that drops by default', { skip: skipReason() }, () => {
+  const forwardChains = (rule: string) =>
+    chainsOf(ruleset('', rule)).filter(({ hook }) => hook === 'forward');
+
+  it('leaves the verdict to a program that reads a queue', () => {
+    // Not every kernel can load this rule.
+    const content = { rules: { forward: [[{ queue: { num: 0 } }]] }, sets: {} };
+    assert.equal(chainThatCutsOff(forwardChains('').map((chain) => ({ ...chain, content }))), undefined);
+  });
+
+  it('cuts its node off', () => {
+    assert.equal(chainThatCutsOff(forwardChains('')), 'inet filter forward');
+  });
+
+  for (const rule of [
+    'ip saddr 10.0.0.0/8 accept',
+    'iifname { "skt*", "skep0" } accept',
+    'iifname != "eth0" accept',
+    'iifname . ip daddr { "skep0" . 10.0.0.2 } accept',
+    'meta mark 1 accept',
+  ]) {
+    it(`does not with ${rule}`, () => {
+      assert.equal(chainThatCutsOff(forwardChains(rule)), undefined);
+    });
+  }
 });

@@ -1,7 +1,7 @@
 // Which peers a node asks in each round, and what follows from their answers. Rounds count instead of time, so that a
 // pause of the daemon costs one round at most.
 
-import type { NetworkState } from '../../../../lib/domain/assignment.ts';
+import type { BackendItem, BalancerItem, NetworkState } from '../../../../lib/domain/assignment.ts';
 import type { Unanswered } from '../../../../lib/domain/objects.ts';
 import { parseAddress } from '../../../../lib/network/ip-address.ts';
 import { REPORT_ROUNDS } from './avoidance.ts';
@@ -119,5 +119,20 @@ export function avoidedNodes({ suspects }: PeerRounds): readonly string[] {
 export function reportedNodes({ round, suspects }: PeerRounds): readonly Unanswered[] {
   return [...suspects].flatMap(([id, { sinceMs, firstRound }]) =>
     round - firstRound >= REPORT_ROUNDS ? { id, sinceMs } : [],
+  );
+}
+
+interface Forwarded {
+  readonly backends: readonly Pick<BackendItem, 'nodeId'>[];
+  readonly balancers: readonly Pick<BalancerItem, 'ports' | 'privatePorts'>[];
+}
+
+/** Web requests for tasks on other nodes pass no forward chain, because the node itself sends them. */
+export function forwardsPackets({ backends, balancers }: Forwarded, nodeId: string): boolean {
+  return (
+    backends.some((task) => task.nodeId === nodeId) ||
+    balancers.some(({ ports, privatePorts = [] }) =>
+      [...ports, ...privatePorts].some(({ publishMode }) => publishMode === 'ingress'),
+    )
   );
 }
