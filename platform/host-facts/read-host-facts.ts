@@ -52,11 +52,19 @@ async function withContent(chain: FilterChain): Promise<FilterChain> {
   }
 }
 
-/** Returns the forward chains to which Skep adds no rules; none if they cannot be read. */
+/** nft 1.0.6 garbles the flags of a table in JSON. */
+async function isDormant({ family, table }: FilterChain): Promise<boolean> {
+  const listing = await tryRun('nft', '--terse', 'list', 'table', family, table);
+  return /^\tflags .*\bdormant\b/m.test(listing?.stdout ?? '');
+}
+
+/** Returns the active forward chains to which Skep adds no rules; none if they cannot be read. */
 export async function readForeignForwardChains(): Promise<readonly FilterChain[]> {
   const listing = await tryRun('nft', '-j', 'list', 'chains');
   const chains = tryOr(() => firewallOf(listing?.stdout ?? '').chains, []);
-  return Promise.all(chains.filter((chain) => chain.hook === 'forward' && isForeign(chain)).map(withContent));
+  const foreign = chains.filter((chain) => chain.hook === 'forward' && isForeign(chain));
+  const dormant = await Promise.all(foreign.map(isDormant));
+  return Promise.all(foreign.filter((_, at) => !dormant[at]).map(withContent));
 }
 
 export async function readFirewall(): Promise<FirewallFacts> {
