@@ -1,5 +1,5 @@
-import { appendFile, lstat, mkdir, statfs, writeFile } from 'node:fs/promises';
-import { basename, dirname, join, relative, resolve } from 'node:path';
+import { appendFile, lstat, mkdir, stat, statfs, writeFile } from 'node:fs/promises';
+import { basename, dirname, isAbsolute, join, relative, resolve } from 'node:path';
 import { literalPattern } from '../../../lib/backups/host-paths.ts';
 import {
   hasRefusedRemoval,
@@ -143,6 +143,25 @@ async function save(
   }
 }
 
+/** Like {@link save}, but does not fill the disk of the volume itself. */
+async function saveWithReserve(
+  access: ResticAccess,
+  place: RepositoryPlace,
+  saving: Saving,
+  signal: AbortSignal,
+): Promise<Saved> {
+  const { to } = access;
+  const isOnSameDisk = isAbsolute(to) && (await stat(to)).dev === (await stat(saving.folder)).dev;
+  if (!isOnSameDisk) return save(access, place, saving, signal);
+  const noSpace = (reason: string) =>
+    new SkepError('RESOURCE_EXHAUSTED', `there is no space left in the backup storage ${to}: ${reason}`, {
+      help: 'free some space, or back up to another disk',
+    });
+  return whileSpaceRemains(to, noSpace, (full) =>
+    save(access, place, saving, AbortSignal.any([signal, full])),
+  );
+}
+
 /** Cannot be canceled, because it also discards the snapshot of a backup that was. */
 async function forget(access: ResticAccess, ids: readonly string[]): Promise<void> {
   const { signal } = new AbortController();
@@ -271,7 +290,7 @@ export function resticRepository(
     dump: (id, path, output) =>
       runRestic(access, ['dump', id, resolve(`/data${path}`), '--no-lock'], { signal, output }),
     sizeOf: (id) => sizeOf(access, id, signal),
-    save: (saving) => save(access, place, saving, signal),
+    save: (saving) => saveWithReserve(access, place, saving, signal),
     restore: (id, temporary, verify) => restore(access, { id, temporary, verify }, signal),
     forget: (ids) => forget(access, ids),
     prune: () => runRestic(access, ['prune'], { signal }),

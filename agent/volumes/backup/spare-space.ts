@@ -21,11 +21,11 @@ export async function whyNoRoom(folder: string, bytes: number): Promise<string |
 }
 
 /** Aborts `write` when only the reserve of the folder's disk is left. */
-export async function whileSpaceRemains(
+export async function whileSpaceRemains<Result>(
   folder: string,
   noSpace: (reason: string) => Error,
-  write: (full: AbortSignal) => Promise<unknown>,
-): Promise<void> {
+  write: (full: AbortSignal) => Promise<Result>,
+): Promise<Result> {
   const spareBytes = await spareBytesOf(folder);
   const full = new AbortController();
   const check = async (): Promise<void> => {
@@ -36,7 +36,7 @@ export async function whileSpaceRemains(
   full.signal.throwIfAborted();
   const timer = setInterval(() => void check().catch(() => undefined), CHECK_PERIOD_MS);
   try {
-    await write(full.signal);
+    return await write(full.signal);
   } catch (thrown) {
     full.signal.throwIfAborted();
     throw thrown;

@@ -58,9 +58,9 @@ async function copyFolder(
   const common = ['--archive', '--one-file-system'];
   const copy = join(temporary, 'data');
   const run = (program: string, args: readonly string[]) =>
-    whileSpaceRemains(temporary, noSpace, (full) =>
-      runProgram(program, [...common, ...args], { signal: AbortSignal.any([signal, full]) }),
-    );
+    whileSpaceRemains(temporary, noSpace, async (full) => {
+      await runProgram(program, [...common, ...args], { signal: AbortSignal.any([signal, full]) });
+    });
   if (excluded.length === 0) {
     const reason = await whyNoRoom(temporary, (await usedBytesOf(folder, signal)) || 0);
     if (reason === undefined) return run('cp', ['--reflink=auto', '--', folder, copy]);
