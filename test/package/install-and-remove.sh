@@ -38,7 +38,10 @@ echo 'SKEPD_OPTIONS="--data-root /srv/skep --label disk=ssd"' >"$root/etc/skep/s
 mkdir -p "$root/srv/skep"
 apply --remove skep
 list_files removed
+mkdir -p "$root/var/lib/skep/volumes/up/data" "$root/srv/up/kept"
+mount --bind "$root/srv/up" "$root/var/lib/skep/volumes/up/data"
 apply --purge skep
+rmdir "$root/var/lib/skep/volumes/up/data"
 list_files purged
 [ ! -e "$root/etc/needrestart/conf.d/50-skep.conf" ]
 [ ! -e "$root/etc/skep" ]
