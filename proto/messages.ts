@@ -136,6 +136,7 @@ const ITEM_FIELDS: { readonly [Kind in AssignmentItemKind]: Readonly<Record<Sent
     encryptionKeys: true,
     encryptionStage: true,
     seenAddress: true,
+    dropsPackets: true,
   },
   network: {
     kind: true,

@@ -24,6 +24,8 @@ export interface PeerItem {
   readonly encryptionStage?: string;
   /** The IPv4 address from which the node reaches the leader, if NAT makes it another than `dataPathAddress`. */
   readonly seenAddress?: string;
+  /** True if its firewall drops the packets of its tasks. Absent = no. */
+  readonly dropsPackets?: boolean;
 }
 
 export interface NetworkItem {

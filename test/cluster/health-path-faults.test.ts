@@ -61,6 +61,13 @@ it('the health path fails while the daemon is gone for long, or a firewall cuts 
   await shell(cluster, 'h4', DROP_FORWARDED);
   for (const host of ['h4', 'h3']) await until(host, 'cut-off\n503');
   assert.match(await requireSkep(cluster, 'h1', 'alert', 'ls'), /firewall of node h4/);
+  await eventually('the mesh avoids h4', () =>
+    shell(
+      cluster,
+      CLIENT_HOST,
+      'for _ in $(seq 30); do curl -sf -m 2 --noproxy "*" -o /dev/null h2:8080 || { echo failed; break; }; done',
+    ),
+  );
   assert.deepEqual([await probe('h1'), await probe('h2')], ['ok\n200', 'ok\n200']);
 
   await shell(cluster, 'h4', 'nft delete table inet broken');

@@ -151,7 +151,8 @@ export function watchPeers(options: PeerWatchOptions): PeerWatch {
     const reported = reportedNodes(state.rounds);
     if (state.targets.size === 0) stopAsking(state);
     else runRound(state, options, hasTraffic);
-    const nodeIds = avoidedNodes(state.rounds);
+    const dropping = [...state.targets.values()].flatMap(({ id, dropsPackets }) => (dropsPackets ? id : []));
+    const nodeIds = [...new Set([...avoidedNodes(state.rounds), ...dropping])];
     if (!isSameData(nodeIds, [...avoided])) {
       avoided = new Set(nodeIds);
       options.log('info', 'The nodes that the overlay does not reach have changed.', {

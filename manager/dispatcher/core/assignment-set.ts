@@ -209,6 +209,7 @@ function peerItem({ cluster }: StoreView, node: Node): PeerItem | undefined {
     ...(node.description.encryptionKeys?.length ? { encryptionKeys: node.description.encryptionKeys } : {}),
     ...(cluster?.encryptionStage === undefined ? {} : { encryptionStage: cluster.encryptionStage }),
     ...(seenAddress === undefined ? {} : { seenAddress }),
+    ...(node.description.unreached?.firewall && { dropsPackets: true }),
   };
 }
 

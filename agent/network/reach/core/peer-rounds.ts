@@ -21,6 +21,8 @@ export interface Target {
   /** The address of one of its tasks, which also answers if the node ignores echo requests. */
   readonly taskAddress: string | undefined;
   readonly hasTasks: boolean;
+  /** True if its kernel answers, but none of its tasks can. */
+  readonly dropsPackets?: boolean;
 }
 
 interface Suspect {
@@ -49,11 +51,12 @@ export function targetsOf({ peers, backends, networks }: NetworkState, nodeId: s
   const routed = peers.filter(({ routerAddress }) => parseAddress(routerAddress) !== undefined);
   const own = routed.findIndex(({ id }) => id === nodeId);
   if (own < 0) return [];
-  return [...routed.slice(own + 1), ...routed.slice(0, own)].map(({ id, routerAddress }) => ({
+  return [...routed.slice(own + 1), ...routed.slice(0, own)].map(({ id, routerAddress, dropsPackets }) => ({
     id,
     address: routerAddress,
     taskAddress: tasks.get(id),
     hasTasks: tasks.has(id),
+    ...(dropsPackets && { dropsPackets }),
   }));
 }
 
