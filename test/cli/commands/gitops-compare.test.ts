@@ -33,6 +33,6 @@ it('a commit may rename a database only if the repository prunes', () =>
     await writeFile(file, stackKeeping(7));
     await skep('stack', 'deploy', '--detach', '-c', file, 'shop');
     await writeFile(file, stackKeeping(7).replace('db:', 'pg:'));
-    assert.match((await run(compare)).stdout, /would run the same program.*--prune/);
+    assert.match((await run(compare)).stdout, /would write to the files.*--prune/);
     assert.match((await run([...compare, '--prune'])).stdout, /shop_pg: created.*shop_db: removed/);
   }));
