@@ -46,6 +46,8 @@ export function start(server: Server, purpose: string, script: string): Program 
     });
   });
   ended.catch(() => undefined);
+  // A program may end before it has read its input. Its exit code tells whether that is a failure.
+  child.stdin.on('error', () => undefined);
   const kill = () => {
     child.kill();
     // The ssh that shares the connection has the other ends of these.
