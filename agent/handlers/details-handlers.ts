@@ -1,6 +1,6 @@
-import type { NodeImage } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
 import { formatReference, type ImageReference, parseReference } from '../../lib/images/image-reference.ts';
+import { lastNamed, type NamedImage } from '../../lib/images/last-named.ts';
 import type { FoundImage, ImageDistribution, RegistryRules } from '../../proto/messages.ts';
 import type { Call, Handlers } from '../../proto/method.ts';
 import type { controlMethods, detailsMethods } from '../../proto/services.ts';
@@ -11,7 +11,6 @@ import type { Builder } from '../builder/builder.ts';
 import type { Engine, SwarmLink } from '../engine.ts';
 
 type Details = Handlers<typeof detailsMethods>;
-type NamedImage = Pick<NodeImage, 'imageId' | 'localReferences' | 'localNamedAtMs'>;
 type StoredImage = Omit<NamedImage, 'imageId'> & { readonly id: string };
 
 export interface DistributionDependencies {
@@ -25,13 +24,6 @@ export interface DistributionDependencies {
 
 function imagesOfThisNode({ engine }: DistributionDependencies): readonly NamedImage[] {
   return engine.images.list().map((image) => ({ ...image, imageId: image.id }));
-}
-
-/** Returns the image that got this name last from a user, and not from a registry. */
-function lastNamed(images: readonly NamedImage[], name: string): NamedImage | undefined {
-  const namedAtMs = (image: NamedImage) => image.localNamedAtMs[image.localReferences.indexOf(name)] ?? 0;
-  const named = images.filter(({ localReferences }) => localReferences.includes(name));
-  return named.sort((left, right) => namedAtMs(right) - namedAtMs(left))[0];
 }
 
 /** Returns the images of this node and, on a manager, those of all other nodes. */

@@ -117,4 +117,23 @@ describe('a stack with images to build', { skip }, () => {
     assert.match(second.stdout, /^https:\/\/app\.example$/m, second.stderr);
     assert.equal(await requireSkep(cluster, 'h1', 'exec', 'my-app.1', 'cat', '/note'), 'two');
   });
+
+  it('keeps the newest build through a manager that has copies of earlier ones', async () => {
+    await requireSkep(cluster, 'h1', 'node', 'promote', 'h2');
+    await eventually('h2 is a manager', async () => (await skep(cluster, 'h2', 'node', 'ls')).stderr);
+    const compared = await skep(cluster, 'h2', 'stack', 'diff', '-c', file, 'shop');
+    assert.equal(compared.stdout, 'No changes.\n', compared.stderr);
+    const taken = await requireSkep(
+      cluster,
+      'h2',
+      'stack',
+      'deploy',
+      '-c',
+      file,
+      '--no-build',
+      '--detach',
+      'shop',
+    );
+    assert.match(taken, /^No changes in shop/);
+  });
 });

@@ -1,6 +1,8 @@
 import { stat } from 'node:fs/promises';
 import type { ContainerSpec } from '../../../lib/domain/container-spec.ts';
 import { ignoreNotFound, SkepError } from '../../../lib/errors.ts';
+import { formatReference, parseReference } from '../../../lib/images/image-reference.ts';
+import { lastNamed } from '../../../lib/images/last-named.ts';
 import { mapContainers } from '../../../lib/services/sidecars.ts';
 import { pause, systemClock } from '../../../platform/system-clock.ts';
 import type { DesiredBuild, DesiredStack, NamedContext } from '../../../stack/desired/objects.ts';
@@ -206,18 +208,21 @@ export async function awaitReported(context: Context, imageIds: readonly string[
   }
 }
 
-/** Finds the images of earlier builds on this node; returns their IDs by service name. */
-async function localImages(
+/** Returns the IDs of the last builds on any node, by service name. This node may have older ones with those names. */
+async function lastBuilds(
   context: Context,
   stack: DesiredStack,
   onMissing: (build: DesiredBuild) => void,
 ): Promise<ReadonlyMap<string, string>> {
   const found = new Map<string, string>();
+  const { nodes } = await context.control().listNodes({});
+  const images = nodes.flatMap(({ description }) => description?.images ?? []);
   for (const build of stack.builds) {
     // Skips services with an `image` key, because their image may come from a registry.
-    const id = build.isNamed ? undefined : await localImageId(context, build.references[0] ?? '');
+    if (build.isNamed) continue;
+    const id = lastNamed(images, formatReference(parseReference(build.references[0] ?? '')))?.imageId;
     if (id !== undefined) found.set(`${stack.name}_${build.service}`, id);
-    else if (!build.isNamed) onMissing(build);
+    else onMissing(build);
   }
   return found;
 }
@@ -237,8 +242,8 @@ export async function withBuiltImages(
   if (stack.builds.length === 0) return stack;
   let images: ReadonlyMap<string, string>;
   if (isBuildRequested === false) {
-    images = await localImages(context, stack, ({ service, references }) => {
-      throw new SkepError('NOT_FOUND', `service ${service}: image ${references[0]} not found on this node`, {
+    images = await lastBuilds(context, stack, ({ service, references }) => {
+      throw new SkepError('NOT_FOUND', `service ${service}: no node has built the image ${references[0]}`, {
         help: 'omit --no-build to build it',
       });
     });
@@ -262,7 +267,7 @@ export async function withLastImages(context: Context, stack: DesiredStack): Pro
   terminal.writeError(
     `Warning: images are not built for a comparison: a deploy may change the image of ${names}\n`,
   );
-  const images = await localImages(context, stack, () => undefined);
+  const images = await lastBuilds(context, stack, () => undefined);
   return withImages(stack, images);
 }
 
