@@ -103,6 +103,17 @@ function describedPart(
   };
 }
 
+function askedSize(
+  view: StoreView,
+  { scope }: DeployRequest,
+  { id, change }: DeployPart,
+  { spec: { mode } }: Service,
+): Pick<DeployPart, 'replicas'> {
+  if (mode.kind !== 'replicated' || change === 'pruned' || change === 'removed') return {};
+  const staysStopped = mode.replicas === 0 && isSameData(view.services.get(id)?.spec.mode, mode);
+  return scope === 'service' && staysStopped ? {} : { replicas: mode.replicas };
+}
+
 /** A version whose update has failed or is not over is nothing to return to. */
 function workingSpecOf(view: StoreView, service: Service): ServiceSpec {
   if (!isUnproven(service) || !canFallBack(service)) return service.spec;
@@ -240,7 +251,8 @@ export function newDeploy(view: StoreView, context: RuleContext, request: Deploy
     warnings: [],
     parts: judged.map((part) => {
       const service = part.kind === 'service' ? serviceAfter(part.id) : undefined;
-      return service === undefined ? part : describedPart(view, context, part, service);
+      if (service === undefined) return part;
+      return { ...describedPart(view, context, part, service), ...askedSize(view, request, part, service) };
     }),
     rollbackOnFailure: rollbackOnFailure !== undefined,
     ...(timeoutMs > 0 && { timeoutMs }),

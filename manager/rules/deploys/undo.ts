@@ -58,6 +58,7 @@ import {
   withLastAccess,
   withSomeHost,
 } from '../web/rollback-access.ts';
+import { withEnoughReplicas } from './earlier-replicas.ts';
 import { type EarlierService, type EarlierState, earlierState, namesAfter } from './earlier-state.ts';
 import { beforeItsTurn } from './order.ts';
 import { asDeploy } from './stack-deploy.ts';
@@ -447,7 +448,8 @@ export function undoRule(
   const kept = isAutomatic
     ? []
     : view.deploysBy.ofStack(last.stack).filter(({ number }) => number <= returnsTo);
-  const whole = earlierState(undone, members, namesAfter(kept), !isAutomatic);
+  const recorded = earlierState(undone, members, namesAfter(kept), !isAutomatic);
+  const whole = withEnoughReplicas(recorded, kept, members);
   const earlier = { ...whole, services: returningServices(undo, whole, members) };
   const draft = createDraft(view);
   const inStack = { ...context, isInStack: true, isRollback: true };
