@@ -69,10 +69,14 @@ export const decideDeploys: Decide = (view, context, focus) => {
   for (const deploy of deploysIn(view, focus)) {
     pass.currentId = deploy.id;
     const history = historyAround(view, deploy);
-    if (hasEnded(deploy) && tidied.has(history[0])) continue;
+    const withdrawn = mayWrite ? withdrawnAfterSuccess(view, deploy, history) : [];
+    if (withdrawn.length === 0 && hasEnded(deploy) && tidied.has(history[0])) continue;
     // Two deploys can concern the same service, so a pass ends with the first change of one.
     if (hasOtherChanges || isFull(pass)) pass.unfinished.push(deploy.id);
-    else if (hasEnded(deploy)) {
+    else if (withdrawn.length > 0) {
+      failFor({ pass, view, context, deploy, standingOf: createStandings(view, deploy) }, withdrawn);
+      hasOtherChanges = true;
+    } else if (hasEnded(deploy)) {
       tidied.add(history[0]);
       const last = history.at(-1) ?? deploy;
       const isKept =
@@ -92,6 +96,26 @@ export const decideDeploys: Decide = (view, context, focus) => {
   }
   return toDecision(pass);
 };
+
+/** A deploy succeeds at the switch of a blue-green update, but the new version is judged only after that. */
+function withdrawnAfterSuccess(
+  view: StoreView,
+  deploy: Deploy,
+  history: readonly Deploy[],
+): readonly DeployPart[] {
+  if (deploy.state !== 'succeeded' || deploy.action !== 'deploy') return [];
+  if (deploy.number < (history.findLast(({ scope }) => scope === 'stack')?.number ?? 0)) return [];
+  return deploy.parts.filter((part) => {
+    const release = part.change === 'updated' ? view.services.get(part.id)?.release : undefined;
+    return (
+      release?.state === 'withdrawn' &&
+      release.failure?.cause !== 'replaced' &&
+      release.newVersion === part.specVersion &&
+      view.deploysBy.ofService(part.id).at(-1)?.id === deploy.id &&
+      createStandings(view, deploy)(part).kind === 'failed'
+    );
+  });
+}
 
 /** Routes are judged when their service runs, because Docker's client may send a middleware with its next call. */
 function standingsWithRoutes(view: StoreView, deploy: Deploy, nowMs: number): Standings {
@@ -379,7 +403,10 @@ function end(scope: DeployPass, result: Pick<Deploy, 'state'> & Partial<Deploy>)
     parts,
     endedAtMs: context.nowMs,
   };
-  if (ended.state === 'succeeded' || isOvertaken(scope)) put(pass, ended);
+  // Users may have built on a success, so a failure after it takes back only the last change, and only on request.
+  const stays =
+    hasEnded(deploy) && (!deploy.rollbackOnFailure || historyAround(view, deploy).at(-1)?.id !== deploy.id);
+  if (ended.state === 'succeeded' || stays || isOvertaken(scope)) put(pass, ended);
   // A rollback may fill a log entry by itself.
   else if (pass.budget.changes.length > 0) pass.unfinished.push(deploy.id);
   else {

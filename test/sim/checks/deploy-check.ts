@@ -79,7 +79,14 @@ export function createDeployCheck(world: World): (view: StoreView, changes: read
         state,
         text: [message, ...warnings].join('; '),
       });
-      assert.ok(isSameData(ended.get(id) ?? deploy, deploy), `${nameOf(deploy)} changes after its end`);
+      const isWithdrawn =
+        ended.get(id)?.state === 'succeeded' &&
+        state === 'failed' &&
+        servicesIn(view, deploy).some(({ release }) => release?.policy.kind === 'blue-green');
+      assert.ok(
+        isWithdrawn || isSameData(ended.get(id) ?? deploy, deploy),
+        `${nameOf(deploy)} changes after its end`,
+      );
       if (hasEnded(deploy)) ended.set(id, deploy);
       if (state !== 'succeeded') continue;
       for (const part of awaitedParts(deploy)) {
