@@ -36,6 +36,7 @@ import {
 import { requirePossibleSidecars } from '../services/sidecar-checks.ts';
 import { heldClaimWarnings, requireNotHeld } from '../versions/held-claims.ts';
 import { keepWarnings, requirePossibleRelease, trialWarnings } from '../versions/release-checks.ts';
+import { requireNoTwinInOtherStack } from '../volumes/second-writers.ts';
 import { requireOwnSlotVolumes } from '../volumes/volume-tracking.ts';
 import { requireFreeDomains, sharedDomainWarnings } from '../web/domain-claims.ts';
 import { moveWarnings } from '../web/domain-moves.ts';
@@ -172,6 +173,10 @@ export const REQUIREMENTS = {
     writers: USERS,
     require: ({ view, service, before, isRollback }) =>
       isRollback || requireNoForeignVolume(view, service, before),
+  },
+  'writer-of-other-stack': {
+    writers: USERS,
+    require: ({ view, service }) => requireNoTwinInOtherStack(view, service),
   },
   'unchosen-size': {
     writers: USERS,

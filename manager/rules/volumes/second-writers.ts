@@ -15,6 +15,7 @@ import { stackOf } from '../../../lib/text/labels.ts';
 import { isSameName } from '../../../lib/text/same-name.ts';
 import type { StackPart } from '../../../proto/messages.ts';
 import type { StoreView } from '../../store/store.ts';
+import { isShared } from '../owners/places.ts';
 
 const SYSTEM_PATH = /^\/(dev|etc|proc|run|sys|var\/run)(\/|$)/;
 
@@ -158,4 +159,36 @@ export function requireNoCopyOfPending(view: StoreView, service: Service, { pend
     .filter((other) => stackOf(other) === stackOf(service));
   const old = joinedWriter(view, service, pending, isCopy);
   if (old !== undefined) refuse(service, old, 'let them differ in a variable, or use skep stack deploy');
+}
+
+function nameInStack(service: Service): string | undefined {
+  const stack = stackOf(service);
+  return stack === undefined ? undefined : service.spec.name.slice(stack.length).toLowerCase();
+}
+
+/** Refuses a file under a second name if one of its services would run twice on the same files. */
+export function requireNoTwinInOtherStack(view: StoreView, service: Service): void {
+  const name = nameInStack(service);
+  if (name === undefined || service.spec.mode.kind !== 'replicated') return;
+  if (writersOf(view, service).length === 0) return;
+  const twins = [...view.services.values()].filter(
+    (other) => other.id !== service.id && nameInStack(other) === name,
+  );
+  // Built images have no name that tells their program.
+  const isSame = (one: Writer, next: Writer) =>
+    imageNameOf(one) === '' ? isCopy(one, next) : isSameProgram(one, next);
+  const isMeant = ({ spec, source }: Writer) => isShared(view, stackOf({ spec }) ?? '', 'volume', source);
+  const old = joinedWriter(
+    view,
+    service,
+    twins,
+    (one, next) => isSame(one, next) && ![one, next].some(isMeant),
+  );
+  if (old === undefined) return;
+  throw failedPrecondition(
+    `service ${service.spec.name} would write to the files in ${old.source} beside the same service of another stack, which can destroy them`,
+    {
+      help: 'give it a volume of its own, or remove the other service first; if the program can share its files, give the two different names in their files',
+    },
+  );
 }

@@ -31,8 +31,8 @@ describe('the volume of another stack', () => {
   it('is mounted by an admin who names it', async () => {
     const { deploy, fileWith } = await openOwnedSwarm();
     await deploy(ADMINISTRATOR, 'shop_ca', fileWith('data'));
-    await deploy(ADMINISTRATOR, 'shop', fileWith('shop_ca_data', 'external: true'));
-    await deploy(ADMINISTRATOR, 'wiki', fileWith('data', 'name: shop_ca_data'));
+    await deploy(ADMINISTRATOR, 'shop', fileWith('shop_ca_data', 'external: true', 'command: export'));
+    await deploy(ADMINISTRATOR, 'wiki', fileWith('data', 'name: shop_ca_data', 'command: index'));
   });
 
   it('keeps a new replica waiting, but not one that has had it', async () => {

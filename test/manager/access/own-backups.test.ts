@@ -55,7 +55,11 @@ describe('the schedule in a stack file', () => {
   ] as const) {
     it(`lasts while one of two stacks has it: ${second}`, async () => {
       const { deploy, fileWith, admin, backups } = await openWithBackup();
-      await deploy(ADMINISTRATOR, 'wiki', fileWith('data', `name: shop_data, ${backupAt(4)}`));
+      await deploy(
+        ADMINISTRATOR,
+        'wiki',
+        fileWith('data', `name: shop_data, ${backupAt(4)}`, 'command: index'),
+      );
       assert.match(await admin(`stack rm --detach ${first}`), new RegExp(`stack ${second} has them too`));
       assert.deepEqual(
         backups().map(({ spec }) => spec.schedule),

@@ -102,3 +102,35 @@ describe('a service that is renamed with a prune', () => {
     });
   }
 });
+
+describe('a file that is deployed under a second name', () => {
+  const OF_OTHER_STACK = { message: /app_db would write to .* of another stack/ };
+  for (const [what, old, next] of [
+    ['a volume with a fixed name', {}, {}],
+    ['another tag and variable', {}, { image: 'postgres:2', environment: { STAGE: 'test' } }],
+    ['built images', { image: 'old-db' }, { image: 'app-db' }],
+    ['a bind mount', { volumes: ['/srv/db:/data'] }, { volumes: ['/srv/db:/data'] }],
+  ] as const) {
+    it(`is refused with ${what}, until the first writer has stopped`, async () => {
+      const app = openApplication();
+      const file = fileOf({ db: { ...DB, ...next } });
+      await app.deploy(fileOf({ db: { ...DB, ...old } }), { name: 'old' });
+      await assert.rejects(app.deploy(file), OF_OTHER_STACK);
+      await assert.rejects(deployInCalls(app, file, 0, { prune: false }), OF_OTHER_STACK);
+      await app.deploy(fileOf({ db: { ...DB, ...old, deploy: { replicas: 0 } } }), { name: 'old' });
+      assert.equal((await app.deploy(file)).state, 'succeeded');
+    });
+  }
+
+  for (const [what, services] of [
+    ['another name of the service', { pg: DB }],
+    ['another program', { db: { ...DB, image: 'backup:1' } }],
+    ['a read-only mount', { db: { ...DB, volumes: ['data:/data:ro'] } }],
+  ] as const) {
+    it(`shares the volume with ${what}`, async () => {
+      const app = openApplication();
+      await app.deploy(fileOf({ db: DB }), { name: 'old' });
+      assert.equal((await app.deploy(fileOf(services))).state, 'succeeded');
+    });
+  }
+});
