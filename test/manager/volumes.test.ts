@@ -109,6 +109,28 @@ describe('a volume of a service with one task', () => {
     );
   });
 
+  it('is named when it moves to a folder above, or a new mount hides a part of it', () => {
+    const specWith = (sources: Record<string, string>) => {
+      const spec = mounting('db');
+      const mounts = Object.entries(sources).map(
+        ([target, source]) => ({ kind: 'volume', source, target, readOnly: false }) as const,
+      );
+      return { ...spec, task: { ...spec.task, container: { ...spec.task.container, mounts } } };
+    };
+    const swarm = createSwarm();
+    swarm.create(specWith({ '/data/db': 'data' }));
+    assert.match(
+      swarm.update('db', specWith({ '/data': 'data' })).join(),
+      /volume data moves from \/data\/db to \/data, so/,
+    );
+    const nested = specWith({ '/data': 'data', '/data/db': 'inner' });
+    assert.match(
+      swarm.update('db', nested).join(),
+      /volume inner hides the files that volume data has in \/data\/db/,
+    );
+    assert.doesNotMatch(swarm.update('db', nested).join(), /hides|moves/);
+  });
+
   it('makes updates stop the old task first, even with start-first', () => {
     const swarm = createSwarm();
     const spec = mounting('db', { update: { ...serviceSpec().update, order: 'start-first' } });

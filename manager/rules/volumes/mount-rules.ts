@@ -277,6 +277,28 @@ function changedPathWarnings({ task }: ServiceSpec, before: ServiceSpec | undefi
   return [...new Set(warnings)];
 }
 
+function isBelow(inner: Mount, outer: Mount): boolean {
+  return normalizePath(inner.target).startsWith(`${normalizePath(outer.target)}/`);
+}
+
+/** Like {@link changedPathWarnings}, for a volume that stays, while a new mount above or below it shifts or hides its files. */
+function nestedPathWarnings({ task }: ServiceSpec, before: ServiceSpec | undefined): readonly string[] {
+  const [mounts, earlier] = [mountsOf(task), before === undefined ? [] : mountsOf(before.task)];
+  const isAt = (one: Mount) => (other: Mount) => normalizePath(one.target) === normalizePath(other.target);
+  const isData = (one: Mount) => one.kind === 'volume' && one.source !== '' && !one.readOnly && !one.subpath;
+  const added = mounts.filter((one) => isData(one) && !earlier.some(isAt(one)));
+  return earlier.filter(isData).flatMap((old) =>
+    added.flatMap((next) => {
+      const [source, stays] = [sourceText(old), mounts.some(isAt(old))];
+      if (stays && isBelow(next, old))
+        return `${sourceText(next)} hides the files that ${source} has in ${next.target}; they are not copied`;
+      return !stays && sourceText(next) === source && (isBelow(old, next) || isBelow(next, old))
+        ? `${source} moves from ${old.target} to ${next.target}, so its files get other paths, and the program may start without them`
+        : [];
+    }),
+  );
+}
+
 function perTaskWarnings({ mode, task }: ServiceSpec): readonly string[] {
   return (isJob(mode) ? [] : namedMounts(task))
     .filter(({ source }) => namingOf(source) === 'task')
@@ -316,6 +338,7 @@ export function volumeWarnings(
   const { spec } = service;
   const ofChanges = [
     ...changedPathWarnings(spec, before?.spec),
+    ...nestedPathWarnings(spec, before?.spec),
     ...perTaskWarnings(spec),
     ...driverWarnings(view, spec, before?.spec),
   ];
