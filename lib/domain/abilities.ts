@@ -55,6 +55,7 @@ export const ABILITIES = {
   imagePlatforms: 9,
   knownAddresses: 9,
   imageProofs: 9,
+  boundNames: 9,
   innerFolders: 9,
   lateNodes: 9,
   nodeCopies: 9,

@@ -1,6 +1,6 @@
 // Finds what a route names outside of its own service: middlewares, services of Traefik, and login services.
 
-import type { IngressSpec, LoginStep, Service } from '../domain/objects.ts';
+import type { BoundName, IngressSpec, LoginStep, Service } from '../domain/objects.ts';
 import { invalidArgument, SkepError } from '../errors.ts';
 import { shortList } from '../lists.ts';
 import { isSameData } from '../same-data.ts';
@@ -10,7 +10,7 @@ import { ingressOf } from './ingress.ts';
 import { middlewaresOf, type Options, referenceOf, traefikLabelsOf } from './traefik-labels.ts';
 import type { RouterContext } from './traefik-routers.ts';
 
-export type WebService = Pick<Service, 'id' | 'createdAtMs' | 'spec' | 'leavesAtMs'>;
+export type WebService = Pick<Service, 'id' | 'createdAtMs' | 'spec' | 'leavesAtMs' | 'boundNames'>;
 
 interface Definition {
   readonly service: WebService;
@@ -86,10 +86,12 @@ function servicesNamed(
     candidates.filter(({ spec }) => spec.name.toLowerCase() === full.toLowerCase());
   const isNear = (network: string) =>
     writer?.spec.task.networks.some(({ target }) => target === network) ?? true;
+  const aliased = candidates.filter((service) => hasAlias(service, name, isNear));
   const choices = [
     stack === undefined ? [] : named(`${stack}_${name}`),
     named(name),
-    candidates.filter((service) => hasAlias(service, name, isNear)),
+    aliased.filter((service) => stack !== undefined && stackKeyOf(service) === stackKeyOf(writer)),
+    aliased,
   ];
   return choices.find(({ length }) => length > 0) ?? [];
 }
@@ -130,7 +132,7 @@ function loginAtDomain(
   return loginAt(best.service, { port: best.route.port, protocol });
 }
 
-/** Returns the function that finds the service of a login for each writer. Both throw INVALID_ARGUMENT. */
+/** Returns the name in a login, and the function that finds its service for a writer. Both throw INVALID_ARGUMENT. */
 function loginFinder(services: readonly WebService[], address: string) {
   if (!/^https?:\/\//i.test(address) || !URL.canParse(address))
     throw invalidArgument(`the address of the login, ${quote(address)}, is not a URL`);
@@ -143,17 +145,18 @@ function loginFinder(services: readonly WebService[], address: string) {
   );
   const atDomain = loginAtDomain(reachable, url);
   const protocol = url.protocol === 'https:' ? 'https' : 'http';
-  return (writer: WebService | undefined) => {
+  const find = (writer: WebService | undefined) => {
     const [named, ...others] = servicesNamed(candidates, name, writer);
     const found = named === undefined ? atDomain : loginAt(named, { port: portOf(named, url), protocol });
     if (found !== undefined && others.length === 0)
-      return { ...found, host: url.host, path: `${url.pathname}${url.search}` };
+      return { named, login: { ...found, host: url.host, path: `${url.pathname}${url.search}` } };
     throw invalidArgument(
       candidates.length > 0
         ? `the login service ${url.hostname} could be ${namesOf(candidates)}: use its full name`
         : `the login at ${url.hostname} must be a service of this swarm that has a domain, or Traefik's labels with a port`,
     );
   };
+  return { name, find };
 }
 
 /** Returns `find` with a cache for its results and refusals. */
@@ -174,43 +177,98 @@ function remembering<Result>(find: (key: string) => Result): (key: string) => Re
   };
 }
 
-/** Returns the context for the routes of each service. All services together look each name up once. */
+/** Returns the functions that look a name up among these services, each name once. */
+function createScope(services: readonly WebService[], ofSwarm: (name: string) => Options | undefined) {
+  const parts = remembering((part) => definitionsOf(services, part as Part));
+  const definitions = (part: Part, name: string) => parts(part).get(name) ?? [];
+  return {
+    parts,
+    defines: (part: Part, name: string) => definitions(part, name).some(isEnabled),
+    middleware: remembering((name) => middlewareIn(definitions('middlewares', name), name, ofSwarm(name))),
+    service: remembering((name) => {
+      const owners = definitions('services', name).filter(isEnabled);
+      const [only] = owners;
+      if (only !== undefined && owners.length === 1) return { id: only.service.id, options: only.options };
+      throw invalidArgument(
+        only === undefined
+          ? `the label traefik.http.services.${name}.loadbalancer.server.port is missing`
+          : `the service ${name} is defined by ${namesOf(owners.map((owner) => owner.service))}`,
+      );
+    }),
+    logins: remembering((address) => loginFinder(services, address)),
+  };
+}
+
+/** Returns the lowercase name of the stack; empty without one. */
+export function stackKeyOf(service: WebService | undefined): string {
+  return service?.spec.labels[STACK_LABEL]?.toLowerCase() ?? '';
+}
+
+export function isBound(service: WebService | undefined, { kind, stack, name }: BoundName): boolean {
+  const items = service?.boundNames?.items ?? [];
+  return items.some((one) => one.kind === kind && one.stack === stack && one.name === name);
+}
+
+/**
+ * Returns the context for the routes of each service. A name means the stack of its writer first, and no other stack
+ * once it is bound. `onOwnName` gets the names that need no other stack.
+ */
 export function createContexts(
   services: readonly WebService[],
   settings: IngressSpec | undefined,
-): (user: WebService) => RouterContext {
-  const parts = remembering((part) => definitionsOf(services, part as Part));
-  const definitions = (part: Part, name: string) => parts(part).get(name) ?? [];
-  const middleware = remembering((reference) => {
-    const { name, provider } = referenceOf(reference);
-    const ofSwarm = settings === undefined ? undefined : middlewaresOf(settings.middlewares).get(name);
-    return provider === '' ? middlewareIn(definitions('middlewares', name), name, ofSwarm) : ofSwarm;
-  });
-  const service = remembering((name) => {
-    const owners = definitions('services', name).filter(isEnabled);
-    const [only] = owners;
-    if (only !== undefined && owners.length === 1) return { id: only.service.id, options: only.options };
-    throw invalidArgument(
-      only === undefined
-        ? `the label traefik.http.services.${name}.loadbalancer.server.port is missing`
-        : `the service ${name} is defined by ${namesOf(owners.map((owner) => owner.service))}`,
-    );
-  });
-  const logins = remembering((address) => loginFinder(services, address));
+): (user: WebService, onOwnName?: (name: BoundName) => void) => RouterContext {
+  const ofSwarm = (name: string) => settings && middlewaresOf(settings.middlewares).get(name);
+  const all = createScope(services, ofSwarm);
+  const stacks = new Map<string, WebService[]>();
+  for (const service of services) {
+    const members = stacks.get(stackKeyOf(service)) ?? [];
+    members.push(service);
+    stacks.set(stackKeyOf(service), members);
+  }
+  const scopeOf = remembering((stack) => createScope(stacks.get(stack) ?? [], ofSwarm));
   let writers: ReadonlyMap<Options, WebService> | undefined;
   const writerOf = (definition: Options) => {
     writers ??= new Map(
-      [...parts('middlewares').values()].flat().map(({ options, service }) => [options, service]),
+      [...all.parts('middlewares').values()].flat().map(({ options, service }) => [options, service]),
     );
     return writers.get(definition);
   };
-  return (user) => ({
-    entryPoints: settings?.entryPoints ?? {},
-    hasTrustedProxies: (settings?.trustedProxies.length ?? 0) > 0,
-    middleware,
-    service,
-    loginAt: (address, definition) => logins(address)(definition === undefined ? user : writerOf(definition)),
-  });
+  return (user, onOwnName) => {
+    const placeOf = (
+      kind: 'middleware' | 'service' | 'login',
+      name: string,
+      definition: Options | undefined,
+    ) => {
+      const writer = definition === undefined ? user : writerOf(definition);
+      const bound = { kind, stack: stackKeyOf(writer), name };
+      const isOwn =
+        isBound(user, bound) ||
+        isBound(writer, bound) ||
+        (kind !== 'login' && bound.stack !== '' && scopeOf(bound.stack).defines(`${kind}s`, name));
+      if (isOwn) onOwnName?.(bound);
+      return { writer, bound, scope: isOwn ? scopeOf(bound.stack) : all };
+    };
+    return {
+      entryPoints: settings?.entryPoints ?? {},
+      hasTrustedProxies: (settings?.trustedProxies.length ?? 0) > 0,
+      middleware: (reference, definition) => {
+        const { name, provider } = referenceOf(reference);
+        if (provider !== '') return ofSwarm(name);
+        const { bound, scope } = placeOf('middleware', name, definition);
+        const found = scope.middleware(name);
+        if (found !== undefined && found === ofSwarm(name)) onOwnName?.(bound);
+        return found;
+      },
+      service: (name, definition) => placeOf('service', name, definition).scope.service(name),
+      loginAt: (address, definition) => {
+        const { name } = all.logins(address);
+        const { writer, bound, scope } = placeOf('login', name, definition);
+        const { login, named } = scope.logins(address).find(writer);
+        if (bound.stack !== '' && stackKeyOf(named) === bound.stack) onOwnName?.(bound);
+        return login;
+      },
+    };
+  };
 }
 
 /** Reports whether a context gives the same answer as an earlier one. */

@@ -1,6 +1,14 @@
 // The routes of all services. They depend on each other, because a router can use the middlewares of another service.
 
-import type { IngressSpec, ServiceSpec, WebMatch, WebRoute, WebRoutes } from '../domain/objects.ts';
+import type {
+  BoundName,
+  IngressSpec,
+  ServiceSpec,
+  WebMatch,
+  WebRoute,
+  WebRoutes,
+} from '../domain/objects.ts';
+import { tryOr } from '../errors.ts';
 import { shortList } from '../lists.ts';
 import { isSameData } from '../same-data.ts';
 import { claimOf } from './domain.ts';
@@ -110,6 +118,27 @@ function draftOf(spec: ServiceSpec, context: RouterContext): Draft {
   };
 }
 
+/** Returns a function that lists what the routes of a service find in the stack that names it, or in the swarm. */
+export function createOwnNameFinder(
+  all: Iterable<WebService>,
+  settings: IngressSpec | undefined,
+): (service: WebService) => readonly BoundName[] {
+  const contextOf = createContexts(
+    [...all].filter(({ spec }) => isWebService(spec)),
+    settings,
+  );
+  return (service) => {
+    const names = new Map<string, BoundName>();
+    const context = contextOf(service, (name) => names.set(JSON.stringify(name), name));
+    draftOf(service.spec, context);
+    // Its middlewares may have routers only in other services.
+    const labels = traefikLabelsOf(service.spec.labels);
+    for (const name of labels?.middlewares.keys() ?? [])
+      tryOr(() => stepsOfMiddlewares([name], labels, context), []);
+    return [...names.values()];
+  };
+}
+
 interface KnownDraft {
   readonly settings: IngressSpec | undefined;
   readonly lookups: readonly Lookup[];
@@ -202,7 +231,8 @@ function isSameService(left: WebService, right: WebService | undefined): boolean
     left.id === right?.id &&
     left.spec === right.spec &&
     left.createdAtMs === right.createdAtMs &&
-    left.leavesAtMs === right.leavesAtMs
+    left.leavesAtMs === right.leavesAtMs &&
+    left.boundNames === right.boundNames
   );
 }
 

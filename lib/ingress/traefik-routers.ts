@@ -21,16 +21,19 @@ import { type Match, parseRule } from './traefik-rule.ts';
 
 /** What routers need from the rest of the swarm. The functions throw a SkepError that says why they cannot answer. */
 export interface RouterContext extends Pick<MiddlewareContext, 'hasTrustedProxies'> {
-  /** `definition` is the middleware that contains the address; without it, the service's own settings do. */
+  /** `definition` is the middleware that contains the address, or the name below; without it, the service does. */
   readonly loginAt: (address: string, definition?: Options) => ReturnType<MiddlewareContext['loginAt']>;
   /** As in `IngressSpec`. */
   readonly entryPoints: Labels;
   /** What an entry point stands for that has no usual name and is not declared; undefined = it is refused. */
   readonly otherEntryPoints?: EntryPoint;
   /** Returns a middleware that the service does not define itself; undefined if nobody does. */
-  readonly middleware: (reference: string) => Options | undefined;
+  readonly middleware: (reference: string, definition?: Options) => Options | undefined;
   /** Returns a service of Traefik that the labels of another service define. */
-  readonly service: (name: string) => { readonly id: string; readonly options: Options };
+  readonly service: (
+    name: string,
+    definition?: Options,
+  ) => { readonly id: string; readonly options: Options };
 }
 
 export interface LabelledRoute extends WebRoute {
@@ -151,12 +154,13 @@ function destinationOf(
 
 function pageServiceOf(
   reference: string,
+  definition: Options,
   context: RouterContext,
 ): ReturnType<MiddlewareContext['serviceAt']> {
   const { name, provider } = referenceOf(reference);
   if (provider !== '') return undefined;
   try {
-    const { id, options } = context.service(name);
+    const { id, options } = context.service(name, definition);
     const { port, protocol } = targetOf(options);
     return { serviceId: id, target: { port, protocol } };
   } catch (thrown) {
@@ -173,14 +177,14 @@ export function stepsOfMiddlewares(
   ignore: Ignore = () => undefined,
 ): readonly WebStep[] {
   let count = 0;
-  const stepsOf = (reference: string, depth: number): readonly WebStep[] => {
+  const stepsOf = (reference: string, depth: number, chain?: Options): readonly WebStep[] => {
     if (depth > MAX_CHAIN)
       throw invalidArgument('the middleware chains form a cycle or are nested too deeply');
     if (++count > MAX_MIDDLEWARES)
       throw invalidArgument(
         `the router has more than ${MAX_MIDDLEWARES} middlewares, with those of its chains`,
       );
-    const options = ownMiddleware(own, reference) ?? context.middleware(reference);
+    const options = ownMiddleware(own, reference) ?? context.middleware(reference, chain);
     if (options === undefined)
       throw invalidArgument(
         `the middleware ${reference} is not defined: add it to the swarm with skep ingress middleware add`,
@@ -189,9 +193,9 @@ export function stepsOfMiddlewares(
     return readMiddleware(options, {
       ...context,
       ignore,
-      serviceAt: (name) => pageServiceOf(name, context),
+      serviceAt: (name) => pageServiceOf(name, options, context),
       loginAt: (address) => context.loginAt(address, options),
-      stepsOf: (inner) => stepsOf(isOfSwarm ? swarmFirst(inner, context) : inner, depth + 1),
+      stepsOf: (inner) => stepsOf(isOfSwarm ? swarmFirst(inner, context) : inner, depth + 1, options),
     });
   };
   return references.flatMap((reference) => stepsOf(reference, 0));

@@ -13,13 +13,15 @@ import type {
 } from '../../../lib/domain/objects.ts';
 import { addressOfClosed, releaseCommand } from '../../../lib/ingress/closed-paths.ts';
 import { movingRoutes } from '../../../lib/ingress/domain-moves.ts';
+import { isBound, stackKeyOf } from '../../../lib/ingress/references.ts';
 import type { RouteTable } from '../../../lib/ingress/route-table.ts';
 import { listOf, middlewaresOf, referenceOf, traefikLabelsOf } from '../../../lib/ingress/traefik-labels.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { ownProxies } from '../../../lib/services/own-proxies.ts';
 import { isShared, placeOfService } from '../../rules/owners/places.ts';
+import { withBoundNames } from '../../rules/web/bound-names.ts';
 import { heirServices } from '../../rules/web/closed-path-rules.ts';
-import { closedPathsOf, proxyFactsOf, routesOf } from '../../rules/web/web-routes.ts';
+import { closedPathsOf, proxyFactsOf, routesOf, webServicesAfter } from '../../rules/web/web-routes.ts';
 import type { StoreView } from '../../store/store.ts';
 import { requireCluster } from '../../store/store.ts';
 import { type Candidate, isOwn, needsShare } from './references.ts';
@@ -105,7 +107,7 @@ function middlewaresNamedBy({ labels, ingress }: ServiceSpec): readonly string[]
 }
 
 /** A middleware can carry passwords in headers, and one with the name of another can replace its protection. */
-function requireOwnMiddlewares(candidate: Candidate): void {
+function requireOwnMiddlewares(candidate: Candidate, bound: Service | undefined): void {
   const { view, caller, service } = candidate;
   const { name, labels } = service.spec;
   const defined = [...(traefikLabelsOf(labels)?.middlewares.keys() ?? [])];
@@ -120,10 +122,14 @@ function requireOwnMiddlewares(candidate: Candidate): void {
     );
   const { stack, before } = candidate;
   const kept = stack === undefined && before !== undefined ? middlewaresNamedBy(before.spec) : [];
+  const isOfStack = (middleware: string) =>
+    stack !== undefined &&
+    isBound(bound, { kind: 'middleware', stack: stackKeyOf(service), name: middleware });
   const borrowed = middlewaresNamedBy(service.spec).find(
     (middleware) =>
       !defined.includes(middleware) &&
       !kept.includes(middleware) &&
+      !isOfStack(middleware) &&
       view.servicesBy
         .onWeb()
         .some(
@@ -198,6 +204,7 @@ export function requireOwnRoutes(
       'it uses a router, service, middleware or login with a name that this change defines or removes';
     throw denied(caller, 'change the routes of a service of another stack', SWARM_OPERATOR, help);
   }
+  const bound = webServicesAfter(view, withBoundNames(view, changes));
   for (const candidate of candidates) {
     const { spec, id } = candidate.service;
     const holders = movingRoutes(spec).flatMap(
@@ -209,7 +216,7 @@ export function requireOwnRoutes(
         `move a domain of another stack to service "${spec.name}"`,
         'the role deployer for that stack',
       );
-    requireOwnMiddlewares(candidate);
+    requireOwnMiddlewares(candidate, bound.get(id));
     requireOwnHosts(candidate, before, after);
     for (const route of after.get(id)?.web.routes ?? []) requireOwnTargets(candidate, route);
   }

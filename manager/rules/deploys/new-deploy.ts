@@ -139,7 +139,7 @@ function recordedService(
   const before = change === 'unchanged' ? stored.spec : workingSpecOf(view, stored);
   if ((change === 'updated' || change === 'unchanged') && next !== undefined)
     return [{ name, change: 'updated', before, after: given.reduce(withoutDomain, next.spec) }];
-  const { registryLogin, unprovenImages, hasSeparateVolumes, inheritedSites } = stored;
+  const { registryLogin, unprovenImages, boundNames, hasSeparateVolumes, inheritedSites } = stored;
   const history = currentHistory(stored, view.tasksOfService(id));
   return [
     {
@@ -149,6 +149,7 @@ function recordedService(
       after: stored.spec,
       ...(registryLogin && { registryLogin }),
       ...(unprovenImages && { unprovenImages }),
+      ...(boundNames && { boundNames }),
       ...(hasSeparateVolumes && { hasSeparateVolumes }),
       ...(inheritedSites && { inheritedSites }),
       ...(history && { history: { versions: history.versions } }),

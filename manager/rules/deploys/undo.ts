@@ -219,7 +219,7 @@ function recreate(
   { removed }: EarlierService,
 ): Outcome<ServiceResponse> {
   const container = resolveFiles(draft.view, `service "${spec.name}"`, mainContainerOf(spec.task));
-  const { registryLogin, unprovenImages, hasSeparateVolumes, history } = removed ?? {};
+  const { registryLogin, unprovenImages, boundNames, hasSeparateVolumes, history } = removed ?? {};
   const service: Service = {
     kind: 'service',
     ...newObject(context),
@@ -227,6 +227,7 @@ function recreate(
     specVersion: 1,
     ...(registryLogin && { registryLogin }),
     ...(unprovenImages && { unprovenImages }),
+    ...(boundNames && { boundNames }),
     ...(hasSeparateVolumes && { hasSeparateVolumes }),
     ...(history && { history }),
   };

@@ -182,6 +182,7 @@ const FIFTH_FIELDS: FieldPaths = {
     ['hasFailedRequests'],
     ['history'],
     ['unprovenImages'],
+    ['boundNames'],
   ],
   // Not `admission`, which only exists after `limitedStacks`. Without it, no task of those stacks would start.
   task: [['status', 'container', 'wasNodeFull'], ['unprovenImages']],

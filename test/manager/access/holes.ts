@@ -43,7 +43,6 @@ export const HOLES: readonly (readonly [string, RegExp])[] = [
   [router('HostRegexp(`.*`)'), /without a host name/],
   [own('routers.shop.service=blog'), /routes of a service of another stack/],
   [own('routers.shop.middlewares=guard'), /middleware guard of another stack/],
-  [own('middlewares.guard.compress=true'), /routes of a service of another stack/],
   [
     own(
       'routers.shop.middlewares=e --label traefik.http.middlewares.e.errors.service=blog --label traefik.http.middlewares.e.errors.status=404',
