@@ -5,7 +5,9 @@ import type { ContainerSpec } from '../../../lib/domain/container-spec.ts';
 import type { NodeImage, Service } from '../../../lib/domain/objects.ts';
 import type { SkepError } from '../../../lib/errors.ts';
 import { parseReferenceOrNull } from '../../../lib/images/image-reference.ts';
+import { isSameData } from '../../../lib/same-data.ts';
 import { containersOf, imagesOf } from '../../../lib/services/sidecars.ts';
+import { isUnproven } from '../../../lib/services/unproven-images.ts';
 import { localRepositories, ownerOfImage, repositoryOfImage } from '../../rules/owners/image-owners.ts';
 import {
   imagesOfNodes,
@@ -15,6 +17,7 @@ import {
 } from '../../rules/owners/image-users.ts';
 import { IMAGE_SEPARATORS, isNamedAfter, knownStacks, placeOfService } from '../../rules/owners/places.ts';
 import { triedSpecs } from '../../rules/versions/service-revisions.ts';
+import { recordedServices } from '../../rules/web/past-sites.ts';
 import type { StoreView } from '../../store/store.ts';
 import { type Candidate, isOwn, needsShare } from './references.ts';
 
@@ -57,6 +60,22 @@ function mayClaim({ view, caller, stack }: Candidate, repository: string): boole
   );
 }
 
+/** Reports whether a removed service of the stack had this image and login. Its nodes will ask the registry again. */
+function returnsWithLogin({ view, stack, service }: Candidate, container: ContainerSpec): boolean {
+  if (stack === undefined || service.registryLogin === undefined || !isPinnedToRegistry(view, container))
+    return false;
+  return view.deploysBy
+    .ofStack(stack)
+    .flatMap(recordedServices)
+    .some(
+      (removed) =>
+        removed.before !== undefined &&
+        isSameData(removed.registryLogin, service.registryLogin) &&
+        imagesOf(removed.before.task).includes(container.image) &&
+        !isUnproven(removed, container.image),
+    );
+}
+
 /** Throws PERMISSION_DENIED. */
 export function requireOwnImages(candidate: Candidate): void {
   const { view, caller, service, before, provenImages } = candidate;
@@ -77,8 +96,12 @@ export function requireOwnImages(candidate: Candidate): void {
       );
     if (isProven || mayClaim(candidate, repository)) continue;
     const isRefused = isPinnedToRegistry(view, container) ? needsLoginOfOthers : isImageOfOthers;
-    if (isRefused(view, { ...candidate, isOwnService: (other) => isOwn(candidate, other) }, repository))
-      throw needsShare(candidate, 'image', repository, 'which is that of another stack');
+    const user = { ...candidate, isOwnService: (other: Service) => isOwn(candidate, other) };
+    if (!isRefused(view, user, repository) || returnsWithLogin(candidate, container)) continue;
+    const otherCause = needsLoginOfOthers(view, user, repository)
+      ? ', unless its registry answers and accepts the login of --with-registry-auth'
+      : '';
+    throw needsShare(candidate, 'image', repository, `which is that of another stack${otherCause}`);
   }
 }
 

@@ -119,3 +119,32 @@ describe('a service that names a private image before any node has it', () => {
     assertOpen();
   });
 });
+
+describe('a removed service with a private image', () => {
+  async function withRemoved(password: string) {
+    const swarm = await withEarlyService();
+    const { report, must, store, control, service } = swarm;
+    const { spec } = service();
+    await must(BLOG_DEPLOYER, 'service rm blog_early');
+    const registryLogin = { server: 'registry.test', username: 'u', password, identityToken: '' };
+    await control.createService({ spec, registryLogin }, callBy(BLOG_DEPLOYER));
+    await store.update(({ deploys }) =>
+      [...deploys.values()].map((one) => ({ kind: 'put', object: { ...one, state: 'succeeded' } })),
+    );
+    await must(BLOG_DEPLOYER, 'service rm blog_early');
+    await report({ images: [PRIVATE] });
+    return swarm;
+  }
+
+  it('returns by the rollback of its deployer, and shows its login to the registry again', async () => {
+    const { must, service, assertClosed } = await withRemoved('right');
+    await must(BLOG_DEPLOYER, 'stack rollback --detach blog');
+    assert.equal(service().registryLogin?.password, 'right');
+    assertClosed();
+  });
+
+  it('does not return if it never had access, and the refusal names the login', async () => {
+    const { must } = await withRemoved('wrong');
+    await assert.rejects(must(BLOG_DEPLOYER, 'stack rollback --detach blog'), /--with-registry-auth/);
+  });
+});
