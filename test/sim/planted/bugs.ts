@@ -200,4 +200,28 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       },
     ],
   },
+  {
+    name: 'runs a writer twice under a second name of its stack',
+    features: ['edits'],
+    rule: 'one writer: ',
+    replacements: [
+      {
+        module: 'manager/rules/volumes/second-writers',
+        from: 'other.id !== service.id &&',
+        to: '!isPlanted && other.id !== service.id &&',
+      },
+    ],
+  },
+  {
+    name: 'repeats a stop by hand in a rollback',
+    features: ['edits'],
+    rule: 'way back: ',
+    replacements: [
+      {
+        module: 'manager/rules/deploys/earlier-replicas',
+        from: 'if (replicas > service',
+        to: 'if (!isPlanted && replicas > service',
+      },
+    ],
+  },
 ];

@@ -147,8 +147,14 @@ function removeDraft(world: World): Promise<unknown> {
   return runClient(world, `stack rm ${STACK}`, ({ control }) => control().removeStack({ reference: STACK }));
 }
 
-/** Renames a service that writes to a folder, with or without a prune and another command. */
-export async function renameWriter(world: World): Promise<void> {
+function asStack(name: string, request: DeployStackRequest): DeployStackRequest {
+  return edited({ ...request, name, files: [] }, (spec) => [
+    { ...spec, name: spec.name.replace(STACK, name), labels: { [STACK_LABEL]: name } },
+  ]);
+}
+
+/** Renames a service that writes to a folder, or its stack, with or without a prune and another command. */
+export async function renameWriter(world: World, newStack?: string): Promise<void> {
   const { chance, clock } = world.inputs;
   const mounts = [{ kind: 'volume', source: 'draft_data', target: '/data', readOnly: false }] as const;
   const site = requestOf(world, 'draft_key');
@@ -161,8 +167,10 @@ export async function renameWriter(world: World): Promise<void> {
       ),
     ]);
   await runClient(world, `stack deploy ${STACK}, with a renamed writer`, async (context) => {
-    await deployAndWait(context, fileWith('draft_db'));
-    await context.control().deployStack({ ...fileWith('draft_pg'), prune: chance.happens(0.5) });
+    const first = fileWith('draft_db');
+    await deployAndWait(context, first);
+    const second = { ...fileWith('draft_pg'), prune: chance.happens(0.5) };
+    await context.control().deployStack(newStack === undefined ? second : asStack(newStack, first));
     for (let waitedMs = 0; waitedMs < ROLLOUT_MS; waitedMs += VISIT_PERIOD_MS) {
       await pause(clock, VISIT_PERIOD_MS);
       const writers = members(world)
@@ -170,6 +178,25 @@ export async function renameWriter(world: World): Promise<void> {
         .filter(({ task, isToldToStop }) => !isToldToStop && isSameData(task.spec.container.mounts, mounts));
       assert.ok(writers.length <= 1, 'one writer: a renamed service runs twice');
     }
+  });
+  await removeDraft(world);
+}
+
+export function renameStack(world: World): Promise<void> {
+  return renameWriter(world, 'sketch');
+}
+
+/** Stops the site for a deploy, and takes that deploy back. */
+export async function rollBackAfterMaintenance(world: World): Promise<void> {
+  await runClient(world, `service scale ${SITE}=0, stack deploy and stack rollback`, async (context) => {
+    const specNow = () => serviceNamed(world, SITE)?.spec ?? assert.fail(`${SITE} is gone`);
+    await deployAndWait(context, requestOf(world, 'draft_key'));
+    const { mode } = specNow();
+    const spec = { ...specNow(), mode: { kind: 'replicated', replicas: 0 } } as const;
+    await context.control().updateService({ reference: SITE, version: 0, rollback: false, spec });
+    await deployAndWait(context, requestOf(world, 'draft_key'));
+    await context.control().rollBackStack({ name: STACK });
+    assert.deepEqual(specNow().mode, mode, `way back: a rollback stops ${SITE}`);
   });
   await removeDraft(world);
 }

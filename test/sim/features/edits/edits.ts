@@ -18,7 +18,14 @@ import { pickByWeight } from '../../cluster/users.ts';
 import { versionOf, WORK, withVersion } from '../../cluster/versions.ts';
 import type { Feature, World } from '../../cluster/world.ts';
 import { servicesOf } from '../../cluster/world.ts';
-import { breakWorkingSite, removeAndDeployAgain, renameWriter, repairNewService } from './draft-stack.ts';
+import {
+  breakWorkingSite,
+  removeAndDeployAgain,
+  renameStack,
+  renameWriter,
+  repairNewService,
+  rollBackAfterMaintenance,
+} from './draft-stack.ts';
 import { DELAY_MS, FILES, policy, SETTINGS } from './settings.ts';
 
 /** A service, not a job, whose program ends and is not restarted. */
@@ -136,6 +143,7 @@ export const EDITS: Feature = {
       calmCommands: [
         () => removeAndDeployAgain(world),
         () => world.inputs.chance.pick([repairNewService, breakWorkingSite, renameWriter])(world),
+        () => world.inputs.chance.pick([renameStack, rollBackAfterMaintenance])(world),
       ],
       onEntry: checkReferences,
       onStart(_machine, { task }) {
