@@ -215,11 +215,17 @@ async function lastBuilds(
   onMissing: (build: DesiredBuild) => void,
 ): Promise<ReadonlyMap<string, string>> {
   const found = new Map<string, string>();
+  // The image of a service with an `image` key may come from a registry.
+  const unnamed = stack.builds.filter(({ isNamed }) => !isNamed);
+  // A build that has just ended on this node counts too.
+  const own = await Promise.all(unnamed.map(({ references }) => localImageId(context, references[0] ?? '')));
+  await awaitReported(
+    context,
+    own.filter((id) => id !== undefined),
+  );
   const { nodes } = await context.control().listNodes({});
   const images = nodes.flatMap(({ description }) => description?.images ?? []);
-  for (const build of stack.builds) {
-    // Skips services with an `image` key, because their image may come from a registry.
-    if (build.isNamed) continue;
+  for (const build of unnamed) {
     const id = lastNamed(images, formatReference(parseReference(build.references[0] ?? '')))?.imageId;
     if (id !== undefined) found.set(`${stack.name}_${build.service}`, id);
     else onMissing(build);
