@@ -34,14 +34,19 @@ export function findUnserved(world: World, machine: NodeMachine, { id, spec }: S
 
 /** Reports whether a service runs in this version, as far as it can without its user. */
 function runsVersion(view: StoreView, service: Service, version: number): boolean {
-  const { id, spec, release } = service;
+  const { id, spec } = service;
   const tasks = view.tasksOfService(id).filter((task) => versionOf(task.spec) === version);
   if (isJob(spec.mode) || isMigration(spec.task))
     return tasks.some(({ status }) => status.state === 'COMPLETE');
-  const isTried = release?.state === 'watching' && release.policy.promote === 'manual';
+  const isTried = awaitsPromotion(service);
   return (
     tasks.filter(isRunning).length >= Math.min(replicasOf(spec.mode), isTried ? 1 : Number.POSITIVE_INFINITY)
   );
+}
+
+/** A command that ends here has passed no judgment on the version. */
+function awaitsPromotion({ release }: Service): boolean {
+  return release?.state === 'watching' && release.policy.promote === 'manual';
 }
 
 function checkServed(world: World, service: Service, { readyNodes }: CommandResult): void {
@@ -77,7 +82,12 @@ export async function expectRunning(
     assert.ok(!missing.has(name), `success: version ${version} of ${name} has not run`);
     if (service !== undefined && world.versions.flawOf(service.spec.task) !== 'crashes')
       checkServed(world, service, result);
-    else if (world.isCalm && service !== undefined && replicasOf(service.spec.mode) > 0)
+    else if (
+      world.isCalm &&
+      service !== undefined &&
+      replicasOf(service.spec.mode) > 0 &&
+      !awaitsPromotion(service)
+    )
       assert.fail(`success: version ${version} of ${name} is between two crashes`);
   }
   return result;
