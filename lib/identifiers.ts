@@ -61,3 +61,10 @@ export function highestRaftId(state: {
   for (const { manager } of state.nodes.values()) highest = Math.max(highest, manager?.raftId ?? 0);
   return highest;
 }
+
+export function isRemovedRaftId(state: Parameters<typeof highestRaftId>[0], raftId: number): boolean {
+  return (
+    raftId <= highestRaftId(state) &&
+    ![...state.nodes.values()].some(({ manager }) => manager?.raftId === raftId)
+  );
+}

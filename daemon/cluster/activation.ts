@@ -20,6 +20,7 @@ import {
   hasForgottenEntries,
   isOutdated,
   mayBeCopy,
+  withCheckedRaftId,
   withConfirmedMachine,
 } from './disk-images.ts';
 import { probeDisk } from './follow-disk.ts';
@@ -169,13 +170,14 @@ async function unlessDiskFails(starting: Promise<ManagerRole> | null, dataRoot: 
  */
 export async function activate(
   context: MembershipContext,
-  state: NodeState,
+  stored: NodeState,
   { identity, secrets }: { readonly identity: NodeIdentity; readonly secrets: NodeSecrets },
   first: readonly StoreObject[] | null,
 ): Promise<void> {
   const { options, engine, clock, random, log } = context;
-  await requireFreeNodePorts(state);
+  await requireFreeNodePorts(stored);
   const identities = createIdentityHolder(identity);
+  const state = await withCheckedRaftId(context, stored, identities);
   context.activatedAtMs = clock.nowMs();
   context.standing = mayBeCopy(state) ? 'unconfirmed' : 'node';
   const mayStart =

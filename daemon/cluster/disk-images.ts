@@ -11,13 +11,13 @@ import { FORGOTTEN_ENTRIES } from '../../manager/raft/core/accept.ts';
 import { pause } from '../../platform/system-clock.ts';
 import { findPortState } from '../../platform/try-ports.ts';
 import type { ManagerAddress } from '../../proto/messages.ts';
-import { dispatcherMethods } from '../../proto/services.ts';
+import { certificateAuthorityMethods, dispatcherMethods } from '../../proto/services.ts';
 import { withManager } from '../identity/ask-managers.ts';
 import { channelCredentials } from '../identity/channel-credentials.ts';
 import type { IdentityHolder } from '../identity/node-identity.ts';
 import { isOnInterface, usableAddresses } from './addresses.ts';
 import type { MembershipContext } from './membership-context.ts';
-import type { NodeState } from './node-state.ts';
+import { type NodeState, saveNodeState } from './node-state.ts';
 
 const ASK_TIMEOUT_MS = 2_000;
 const ASK_AGAIN_MS = 300;
@@ -44,6 +44,31 @@ export function mayBeCopy({ confirmed, advertiseAddress }: NodeState): boolean {
 
 export function isOutdated({ raftId, outdatedRaftId }: NodeState): boolean {
   return raftId === outdatedRaftId;
+}
+
+/**
+ * Marks the Raft ID as outdated if another manager knows that it was removed. After --force-new-cluster, those that
+ * were left behind have a quorum among themselves, and would run a second swarm.
+ */
+export async function withCheckedRaftId(
+  { options, log }: MembershipContext,
+  state: NodeState,
+  identities: IdentityHolder,
+): Promise<NodeState> {
+  const { raftId, managers } = state;
+  if (raftId === 0 || isOutdated(state)) return state;
+  const ask = ({ address }: ManagerAddress) =>
+    withManager(certificateAuthorityMethods, address, channelCredentials(identities), (calls) =>
+      calls.checkMember({ raftId }, { timeoutMs: ASK_TIMEOUT_MS }),
+    );
+  const answers = await Promise.allSettled(managers.filter(({ nodeId }) => nodeId !== state.nodeId).map(ask));
+  const isRemoved = answers.some((answer) => answer.status === 'fulfilled' && answer.value.isRemoved);
+  if (!isRemoved) return state;
+  log('warn', 'The swarm has gone on without this manager, which therefore does not start.', { raftId });
+  const outdated = { ...state, outdatedRaftId: raftId };
+  // If the disk refuses the mark, the next start asks again.
+  await saveNodeState(options.dataRoot, outdated).catch(() => undefined);
+  return outdated;
 }
 
 export function hasForgottenEntries({ cause }: SkepError): boolean {

@@ -25,7 +25,7 @@ export interface NodeState {
   readonly defaultTransferPort?: number;
   /** The addresses of the machine that last had a session. Absent in release 0.4.0 and earlier. */
   readonly confirmed?: { readonly advertiseAddress: string; readonly ownAddresses: readonly string[] };
-  /** A Raft ID that must not vote again, because its log lacks entries that it had confirmed. */
+  /** A Raft ID that must not vote again, because it was removed, or its log lacks entries that it had confirmed. */
   readonly outdatedRaftId?: number;
   /** The last known managers. */
   readonly managers: readonly ManagerAddress[];

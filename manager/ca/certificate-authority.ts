@@ -4,6 +4,7 @@ import { newNode } from '../../lib/cluster/new-node.ts';
 import { DEFAULT_API_PORT } from '../../lib/defaults.ts';
 import type { Change, Cluster, Node, NodeAvailability, NodeRole } from '../../lib/domain/objects.ts';
 import { failedPrecondition, hasCode, invalidArgument, SkepError } from '../../lib/errors.ts';
+import { isRemovedRaftId } from '../../lib/identifiers.ts';
 import { type HostPort, splitHostPort } from '../../lib/network/host-port.ts';
 import { hostOfPeer, parseAddress } from '../../lib/network/ip-address.ts';
 import { sendsEncrypted } from '../../lib/network/node-encryption.ts';
@@ -73,6 +74,7 @@ export function certificateAuthorityHandlers(
   };
   return {
     getRootCertificate: async () => describeRoots(requireCluster(store.view())),
+    checkMember: async ({ raftId }) => ({ isRemoved: isRemovedRaftId(store.view(), raftId) }),
     checkJoin: (request, call) => forCaller(call, (original) => checkJoin(store.view(), request, original)),
     issueCertificate: (request, call) =>
       forCaller(call, (original) =>

@@ -128,6 +128,7 @@ function forwardSigningToLeader(
 ): Handlers<typeof certificateAuthorityMethods> {
   return {
     getRootCertificate: authority.getRootCertificate,
+    checkMember: authority.checkMember,
     checkJoin: (request, call) =>
       toLeader.answer(
         call,

@@ -131,8 +131,17 @@ describe('a swarm with autolock and backups', { skip }, () => {
     );
   });
 
+  it('keeps the managers that were left behind from continuing the old swarm', async () => {
+    await requireSkep(cluster, 'h1', 'node', 'rm', '--force', 'h2');
+    await Promise.all(['h2', 'h3'].map((host) => releaseDaemon(cluster.name, host)));
+    assert.equal((await skep(cluster, 'h2', 'network', 'create', 'second')).exitCode, 1);
+    await eventually('h3 is back as a worker', async () => {
+      const listed = await requireSkep(cluster, 'h1', 'node', 'ls');
+      return /h3 +Ready/.test(listed) ? '' : listed;
+    });
+  });
+
   it('accepts a former manager again after that manager left the old swarm', async () => {
-    await releaseDaemon(cluster.name, 'h2');
     await requireSkep(cluster, 'h2', 'swarm', 'leave', '--force');
     const token = (await requireSkep(cluster, 'h1', 'swarm', 'join-token', '-q', 'manager')).trim();
     const info = await requireSkep(cluster, 'h1', 'info');

@@ -137,6 +137,7 @@ describe('a call that a manager forwards', () => {
         return { certificatePem: '' };
       },
       checkJoin: () => Promise.reject(new Error('not asked')),
+      checkMember: () => Promise.reject(new Error('not asked')),
       issueCertificate: () => Promise.reject(new Error('not asked')),
     });
     const port = await new Promise<number>((resolve, reject) =>
