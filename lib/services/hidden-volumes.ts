@@ -18,7 +18,7 @@ export function imageTest({ image, imageId }: ContainerSpec): (candidate: NodeIm
   return ({ references }) => references.includes(name);
 }
 
-function declaredVolumes(nodes: readonly Node[], container: ContainerSpec): readonly string[] {
+export function declaredVolumes(nodes: readonly Node[], container: ContainerSpec): readonly string[] {
   const isImage = imageTest(container);
   return nodes.flatMap(({ description }) => description?.images.find(isImage)?.volumes ?? []);
 }

@@ -36,7 +36,7 @@ import {
 import { requirePossibleSidecars } from '../services/sidecar-checks.ts';
 import { heldClaimWarnings, requireNotHeld } from '../versions/held-claims.ts';
 import { keepWarnings, requirePossibleRelease, trialWarnings } from '../versions/release-checks.ts';
-import { requireNoTwinInOtherStack } from '../volumes/second-writers.ts';
+import { requireNoWriterElsewhere } from '../volumes/second-writers.ts';
 import { requireOwnSlotVolumes } from '../volumes/volume-tracking.ts';
 import { requireFreeDomains, sharedDomainWarnings } from '../web/domain-claims.ts';
 import { moveWarnings } from '../web/domain-moves.ts';
@@ -176,7 +176,8 @@ export const REQUIREMENTS = {
   },
   'writer-of-other-stack': {
     writers: USERS,
-    require: ({ view, service }) => requireNoTwinInOtherStack(view, service),
+    require: ({ view, service, before, isRollback }) =>
+      requireNoWriterElsewhere(view, service, before === undefined && !isRollback),
   },
   'unchosen-size': {
     writers: USERS,

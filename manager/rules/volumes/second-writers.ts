@@ -5,19 +5,25 @@ import type { ContainerSpec } from '../../../lib/domain/container-spec.ts';
 import { isTerminal, type Service, type ServiceSpec, type StackCalls } from '../../../lib/domain/objects.ts';
 import { failedPrecondition } from '../../../lib/errors.ts';
 import { parseReferenceOrNull } from '../../../lib/images/image-reference.ts';
+import { nodeMatches, parseConstraints } from '../../../lib/placement/placement.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { jobOf } from '../../../lib/schedules/schedule.ts';
+import { declaredVolumes } from '../../../lib/services/hidden-volumes.ts';
 import { mayRestart } from '../../../lib/services/restart-rule.ts';
 import { replicasOf, wantsNoTasks } from '../../../lib/services/service-mode.ts';
-import { containersOf } from '../../../lib/services/sidecars.ts';
+import { containersOf, mountsOf } from '../../../lib/services/sidecars.ts';
 import { mounterOf, namingOf, taskVolumes } from '../../../lib/services/task-volumes.ts';
+import { isOnMachine } from '../../../lib/services/volume-mounts.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
+import { normalizePath } from '../../../lib/text/normalize-path.ts';
 import { isSameName } from '../../../lib/text/same-name.ts';
 import type { StackPart } from '../../../proto/messages.ts';
 import type { StoreView } from '../../store/store.ts';
 import { isShared } from '../owners/places.ts';
 
 const SYSTEM_PATH = /^\/(dev|etc|proc|run|sys|var\/run)(\/|$)/;
+const SCRATCH_PATH = /\/(logs?|\.?cache|tmp)(\/|$)/;
+const SHARES_FILES_LABEL = 'skep.shares-files';
 
 interface Writer {
   readonly serviceId: string;
@@ -26,6 +32,8 @@ interface Writer {
   /** The name of a volume, or a path of the node. */
   readonly source: string;
   readonly target: string;
+  /** False for shared storage. */
+  readonly isOnNode: boolean;
   /** Equal for those that have the same files. */
   readonly place: readonly string[];
 }
@@ -50,6 +58,7 @@ function writersOf({ volumes }: StoreView, service: Service): readonly Writer[] 
         container,
         source,
         target: mount.target,
+        isOnNode: mount.kind === 'bind' || isOnMachine(mount),
         place: [source, ...within],
       };
     }),
@@ -90,8 +99,8 @@ function isCopy(old: Writer, next: Writer): boolean {
   return isSameData(settingsOf(old), settingsOf(next));
 }
 
-function hasEndedForGood(view: StoreView, { id }: Service): boolean {
-  const tasks = view.tasksOfService(id);
+function hasEndedForGood(view: StoreView, serviceId: string): boolean {
+  const tasks = view.tasksOfService(serviceId);
   return (
     tasks.every(({ status }) => isTerminal(status.state)) && tasks.slice(-1).some((task) => !mayRestart(task))
   );
@@ -111,9 +120,9 @@ function joinedWriter(
   );
   if (added.length === 0) return undefined;
   return others
-    .filter((other) => !hasEndedForGood(view, other))
     .flatMap((other) => writersOf(view, other))
-    .find((old) => added.some((next) => isSameData(old.place, next.place) && isSame(old, next)));
+    .filter((old) => added.some((next) => isSameData(old.place, next.place) && isSame(old, next)))
+    .find(({ serviceId }) => !hasEndedForGood(view, serviceId));
 }
 
 function refuse({ spec }: Service, { source, spec: old }: Writer, wayToShare: string): never {
@@ -161,34 +170,60 @@ export function requireNoCopyOfPending(view: StoreView, service: Service, { pend
   if (old !== undefined) refuse(service, old, 'let them differ in a variable, or use skep stack deploy');
 }
 
-function nameInStack(service: Service): string | undefined {
+function needsOwnFiles({ spec }: Service): boolean {
+  return spec.mode.kind === 'replicated' && spec.labels[SHARES_FILES_LABEL] !== 'true';
+}
+
+function nameInStack(service: Pick<Service, 'spec'>): string | undefined {
   const stack = stackOf(service);
   return stack === undefined ? undefined : service.spec.name.slice(stack.length).toLowerCase();
 }
 
-/** Refuses a file under a second name if one of its services would run twice on the same files. */
-export function requireNoTwinInOtherStack(view: StoreView, service: Service): void {
-  const name = nameInStack(service);
-  if (name === undefined || service.spec.mode.kind !== 'replicated') return;
-  if (writersOf(view, service).length === 0) return;
-  const twins = [...view.services.values()].filter(
-    (other) => other.id !== service.id && nameInStack(other) === name,
+function mayMeet({ nodes }: StoreView, ...writers: readonly Writer[]): boolean {
+  if (!writers.every(({ isOnNode }) => isOnNode)) return true;
+  const constraints = parseConstraints(writers.flatMap(({ spec }) => spec.task.placement.constraints));
+  return [...nodes.values()].some((node) => nodeMatches(constraints, node));
+}
+
+/** Reports whether the image has a VOLUME in the mount, as those of databases do. */
+function isDataOfImage({ nodes }: StoreView, { container, target }: Writer): boolean {
+  return declaredVolumes([...nodes.values()], container).some((path) =>
+    `${normalizePath(path)}/`.startsWith(`${normalizePath(target)}/`),
   );
-  // Built images have no name that tells their program.
-  const isSame = (one: Writer, next: Writer) =>
-    imageNameOf(one) === '' ? isCopy(one, next) : isSameProgram(one, next);
-  const isMeant = ({ spec, source }: Writer) => isShared(view, stackOf({ spec }) ?? '', 'volume', source);
-  const old = joinedWriter(
-    view,
-    service,
-    twins,
-    (one, next) => isSame(one, next) && ![one, next].some(isMeant),
+}
+
+/**
+ * Refuses a second server on the data of one outside of its stack. Unless the image declares the files as its data, that
+ * is only assumed of a new service from the same file: one that returns may have shared them all along.
+ */
+export function requireNoWriterElsewhere(view: StoreView, service: Service, isNew: boolean): void {
+  if (!needsOwnFiles(service) || writersOf(view, service).length === 0) return;
+  const [stack, name] = [stackOf(service), nameInStack(service)];
+  const sources = new Set(
+    mountsOf(service.spec.task).flatMap((mount) => (mount.kind === 'tmpfs' ? [] : mount.source)),
   );
+  const mayOverlap = ({ spec }: Service) =>
+    mountsOf(spec.task).some((mount) => mount.kind !== 'tmpfs' && sources.has(mount.source));
+  const others = [...view.services.values()].filter(
+    (other) =>
+      other.id !== service.id &&
+      needsOwnFiles(other) &&
+      mayOverlap(other) &&
+      (stack === undefined || stackOf(other) !== stack),
+  );
+  const isMeant = (one: Writer) =>
+    SCRATCH_PATH.test(one.target) || isShared(view, stackOf(one) ?? '', 'volume', one.source);
+  const old = joinedWriter(view, service, others, (one, next) => {
+    // Built images have no name that tells their program.
+    const isSame = imageNameOf(one) === '' ? isCopy(one, next) : isSameProgram(one, next);
+    if (!isSame || [one, next].some(isMeant) || !mayMeet(view, one, next)) return false;
+    return isDataOfImage(view, one) || (isNew && name !== undefined && nameInStack(one) === name);
+  });
   if (old === undefined) return;
   throw failedPrecondition(
-    `service ${service.spec.name} would write to the files in ${old.source} beside the same service of another stack, which can destroy them`,
+    `service ${service.spec.name} would write to the files in ${old.source} beside ${old.spec.name}, which can destroy them`,
     {
-      help: 'give it a volume of its own, or remove the other service first; if the program can share its files, give the two different names in their files',
+      help: `give it a volume of its own, or stop ${old.spec.name} first; if the program can share its files, add the label ${SHARES_FILES_LABEL}=true to the service`,
     },
   );
 }

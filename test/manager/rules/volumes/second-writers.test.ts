@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { formatReference, parseReference } from '../../../../lib/images/image-reference.ts';
 import { openApplication } from '../deploys/application.ts';
 import { deployInCalls } from '../deploys/separate-calls.ts';
 
@@ -103,8 +104,22 @@ describe('a service that is renamed with a prune', () => {
   }
 });
 
+function declareData({ ask, view }: ReturnType<typeof openApplication>): void {
+  const node = view.nodes.get('n1') ?? assert.fail();
+  const image = {
+    imageId: 'sha256:1',
+    references: [formatReference(parseReference(DB.image))],
+    digests: [],
+    localReferences: [],
+    localNamedAtMs: [],
+    volumes: ['/data'],
+  };
+  const object = { ...node, description: { ...(node.description ?? assert.fail()), images: [image] } };
+  ask(() => ({ changes: [{ kind: 'put', object }], result: undefined }));
+}
+
 describe('a file that is deployed under a second name', () => {
-  const OF_OTHER_STACK = { message: /app_db would write to .* of another stack/ };
+  const OF_OTHER_STACK = { message: /app_db would write to .* beside (old|new)_/ };
   for (const [what, old, next] of [
     ['a volume with a fixed name', {}, {}],
     ['another tag and variable', {}, { image: 'postgres:2', environment: { STAGE: 'test' } }],
@@ -133,4 +148,47 @@ describe('a file that is deployed under a second name', () => {
       assert.equal((await app.deploy(fileOf(services))).state, 'succeeded');
     });
   }
+
+  const on = (node: string) => ({ deploy: { placement: { constraints: [`node.id==${node}`] } } });
+  const LOGS = { volumes: ['/srv/logs:/var/log/nginx'] };
+  for (const [what, old, next] of [
+    ['a folder of logs', LOGS, LOGS],
+    ['the label that allows it', {}, { deploy: { labels: ['skep.shares-files=true'] } }],
+    ['nodes of its own', on('n1'), on('n2')],
+  ] as const) {
+    it(`is accepted with ${what}`, async () => {
+      const app = openApplication();
+      await app.deploy(fileOf({ db: { ...DB, ...old } }), { name: 'old' });
+      await app.deploy(fileOf({ db: { ...DB, ...next } }));
+      assert.equal(app.view.services.size, 2);
+    });
+  }
+
+  /** Returns a swarm in which `app_db` has stopped, and `new_db` has its volume. */
+  async function openHandedOver() {
+    const app = openApplication();
+    await app.deploy(fileOf({ db: DB }));
+    await app.deploy(fileOf({ db: { ...DB, deploy: { replicas: 0 } } }));
+    await app.deploy(fileOf({ db: DB }), { name: 'new' });
+    return app;
+  }
+
+  it('lets a stopped service start again', async () => {
+    assert.equal((await (await openHandedOver()).deploy(fileOf({ db: DB }))).state, 'succeeded');
+    assert.equal((await openHandedOver()).rollBack().state, 'succeeded');
+  });
+
+  it('keeps it stopped if its image declares the folder as its data', async () => {
+    const app = await openHandedOver();
+    declareData(app);
+    await assert.rejects(app.deploy(fileOf({ db: DB })), OF_OTHER_STACK);
+    assert.throws(() => app.rollBack(), OF_OTHER_STACK);
+  });
+
+  it('is then refused under another name of the service too', async () => {
+    const app = openApplication();
+    await app.deploy(fileOf({ pg: DB }), { name: 'old' });
+    declareData(app);
+    await assert.rejects(app.deploy(fileOf({ db: DB })), OF_OTHER_STACK);
+  });
 });
