@@ -108,6 +108,7 @@ function declareData({ ask, view }: ReturnType<typeof openApplication>): void {
   const node = view.nodes.get('n1') ?? assert.fail();
   const image = {
     imageId: 'sha256:1',
+    sizeBytes: 1,
     references: [formatReference(parseReference(DB.image))],
     digests: [],
     localReferences: [],
