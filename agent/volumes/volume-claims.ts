@@ -118,6 +118,18 @@ export function createVolumeClaims({ volumes, described, clock, log }: VolumeCla
         );
       }
     },
+    /** Returns a warning for each volume whose data is on another node; none if the leader does not answer at once. */
+    async elsewhereWarnings(names: readonly string[]): Promise<readonly string[]> {
+      if (names.length === 0) return [];
+      const answer = await current?.calls
+        .findVolumeServices({ sessionId: current.sessionId, names }, { timeoutMs: LIST_TIMEOUT_MS })
+        .catch(() => undefined);
+      return (answer?.volumes ?? []).flatMap(({ name, services, otherNode }) =>
+        otherNode === undefined
+          ? []
+          : `volume ${name} of service ${services[0]} is on ${otherNode}, and this container gets a separate folder; run it there to use the data`,
+      );
+    },
     /** Throws if a rollback may need the volume. Without an answer, the user's order counts. */
     async requireNotHeld(name: string): Promise<void> {
       const answer = await current?.calls

@@ -123,7 +123,12 @@ function imageUsersOf(parts: NodeHandlersOptions, reporting: ImageReporting) {
     const container = request.spec?.container;
     const standIn = await findStandIn(names, container?.imageId ?? container?.image ?? '', call.signal);
     if (standIn !== undefined) throw standIn.refusal;
-    return all.create(request, call);
+    const created = await all.create(request, call);
+    const volumes = (container?.mounts ?? []).flatMap(
+      (mount) => (mount.kind === 'volume' && mount.source) || [],
+    );
+    const elsewhere = (await membership.active()?.agent.volumeClaims.elsewhereWarnings(volumes)) ?? [];
+    return { ...created, warnings: [...created.warnings, ...elsewhere] };
   };
   const checked: typeof all = { ...all, create };
   return {

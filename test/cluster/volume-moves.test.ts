@@ -43,6 +43,10 @@ describe('a service that moves with its volume', { skip }, () => {
       assert.equal(await placeOf(cluster, 'db'), second);
       assert.ok((await countOn(cluster, second)) >= before);
       assert.match(await manage('volume', 'ls'), new RegExp(`data_moved_\\S+ +${first}`));
+      const stderrOn = async (host: string) =>
+        (await skep(cluster, host, 'run', '--rm', '-v', 'data:/data', 'hello-web:1', 'sh', '-c', ':')).stderr;
+      assert.match(await stderrOn(HOST), new RegExp(`volume data of service db is on ${second}`));
+      assert.equal(await stderrOn(second), '');
 
       // Fill the disk of the old node.
       const folder = '/var/lib/skep/volumes';

@@ -1,4 +1,5 @@
 import { createHmac } from 'node:crypto';
+import { nodeName } from '../../../lib/cluster/nodes.ts';
 import type { Volume } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import type { Clock } from '../../../lib/seams.ts';
@@ -51,7 +52,13 @@ export function volumeBrokerHandlers(options: VolumeBrokerOptions): Handlers<typ
       const volumes = names.map((name) => {
         const refusal = whyHeld(store.view(), name, nodeId);
         const users = new Set([...servicesOf(name), ...previousWriters(store.view(), name)]);
-        return { name, services: [...users].map(({ spec }) => spec.name), ...(refusal && { refusal }) };
+        const holder = store.view().nodes.get(store.view().volumes.get(name)?.nodeId ?? '');
+        return {
+          name,
+          services: [...users].map(({ spec }) => spec.name),
+          ...(refusal && { refusal }),
+          ...(holder && holder.id !== nodeId && { otherNode: nodeName(holder) }),
+        };
       });
       return { volumes: volumes.filter(({ services }) => services.length > 0) };
     },
