@@ -150,8 +150,10 @@ function limitedCall(parts: HandlerParts & ControlHandlersOptions, call: Call): 
     checked: () => over(storeOfCall(store, call, provenImages, shown)),
     claimImage: (request) => claimImage(parts, request, call).then(() => ({})),
     proveImages: async (requests) => {
-      for (const image of await askForProof(store.view(), caller, requests, resolve, signal))
+      for (const image of await askForProof(store.view(), caller, requests, resolve, signal)) {
         provenImages.add(image);
+        shown.add(repositoryOfImage(image) ?? '');
+      }
     },
   };
 }

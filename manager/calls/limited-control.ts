@@ -11,7 +11,12 @@ import {
 } from '../../lib/access/rights.ts';
 import type { RegistryLogin } from '../../lib/domain/image.ts';
 import { hasCode, notFound, tryOr } from '../../lib/errors.ts';
-import { formatReference, parseReference, repositoryOf } from '../../lib/images/image-reference.ts';
+import {
+  formatReference,
+  parseReference,
+  parseReferenceOrNull,
+  repositoryOf,
+} from '../../lib/images/image-reference.ts';
 import { fileIdOf } from '../../lib/services/file-versions.ts';
 import { hasHiddenPasswords } from '../../lib/services/hidden-passwords.ts';
 import { hasVolumeOptions, withoutPasswords, withPasswords } from '../../lib/services/masked-passwords.ts';
@@ -31,7 +36,7 @@ import type { Call, Handlers } from '../../proto/method.ts';
 import { controlMethods } from '../../proto/services.ts';
 import { requireDeployer } from '../access/core/check-changes.ts';
 import { withDefaultStack } from '../access/core/default-stack.ts';
-import { isDisguised, needsProof } from '../access/core/images.ts';
+import { earlierProofs, isDisguised, needsProof } from '../access/core/images.ts';
 import { requireLimitedRepository, shownRepository } from '../access/core/repositories.ts';
 import { visiblePaths } from '../access/core/routes.ts';
 import { createVolumeFilter, ownsOrShares, visibleEvents, visibleView } from '../access/core/visible.ts';
@@ -65,7 +70,7 @@ type WithImages = Pick<UpdateServiceRequest, 'spec' | 'registryLogin'>;
 
 /**
  * Asks the registries, with the login of each request or its service, for the images whose use by others could lead to
- * a refusal. Returns those that they have, each with its digest.
+ * a refusal. Returns those that they have, each with its digest. For a silent registry, its earlier answer counts.
  */
 export async function askForProof(
   view: StoreView,
@@ -87,7 +92,11 @@ export async function askForProof(
   }
   const answers = await Promise.all([...asked].map(([image, login]) => resolve(image, login, signal)));
   return answers.flatMap((answer) => {
-    if (answer.kind !== 'digest') return [];
+    if (answer.kind !== 'digest') {
+      const [login, name] = [asked.get(answer.reference), parseReferenceOrNull(answer.reference)];
+      if (!login || name === null || answer.isLoginRefused || answer.isAbsent) return [];
+      return earlierProofs(view, caller, formatReference(name), login);
+    }
     const reference = parseReference(answer.reference);
     const image = formatReference({ ...reference, digest: answer.digest });
     // Any registry can claim a digest. Only the platforms show that it has the manifest.

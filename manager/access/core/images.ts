@@ -2,7 +2,8 @@
 
 import { denied, type Holder, may, SWARM_OPERATOR } from '../../../lib/access/rights.ts';
 import type { ContainerSpec } from '../../../lib/domain/container-spec.ts';
-import type { NodeImage, Service } from '../../../lib/domain/objects.ts';
+import type { RegistryLogin } from '../../../lib/domain/image.ts';
+import type { Deploy, NodeImage, Service } from '../../../lib/domain/objects.ts';
 import type { SkepError } from '../../../lib/errors.ts';
 import { parseReferenceOrNull } from '../../../lib/images/image-reference.ts';
 import { isSameData } from '../../../lib/same-data.ts';
@@ -60,20 +61,37 @@ function mayClaim({ view, caller, stack }: Candidate, repository: string): boole
   );
 }
 
+/** Returns the images to which the services that these deploys removed had proven their access, with this login. */
+function imagesOfRemoved(deploys: readonly Deploy[], login: RegistryLogin): readonly string[] {
+  return deploys
+    .flatMap(recordedServices)
+    .flatMap((removed) =>
+      removed.before !== undefined && isSameData(removed.registryLogin, login)
+        ? imagesOf(removed.before.task).filter((image) => !isUnproven(removed, image))
+        : [],
+    );
+}
+
 /** Reports whether a removed service of the stack had this image and login. Its nodes will ask the registry again. */
 function returnsWithLogin({ view, stack, service }: Candidate, container: ContainerSpec): boolean {
   if (stack === undefined || service.registryLogin === undefined || !isPinnedToRegistry(view, container))
     return false;
-  return view.deploysBy
-    .ofStack(stack)
-    .flatMap(recordedServices)
-    .some(
-      (removed) =>
-        removed.before !== undefined &&
-        isSameData(removed.registryLogin, service.registryLogin) &&
-        imagesOf(removed.before.task).includes(container.image) &&
-        !isUnproven(removed, container.image),
-    );
+  return imagesOfRemoved(view.deploysBy.ofStack(stack), service.registryLogin).includes(container.image);
+}
+
+/** Returns what the registry has shown for the reference to a removed service of the caller with this login. */
+export function earlierProofs(
+  view: StoreView,
+  caller: Holder,
+  reference: string,
+  login: RegistryLogin,
+): readonly string[] {
+  const own = [...view.deploys.values()].filter(
+    ({ stack }) => stack !== '' && may(caller, 'deploy', { stack }),
+  );
+  return imagesOfRemoved(own, login).filter(
+    (image) => image === reference || image.startsWith(`${reference}@`),
+  );
 }
 
 /** Throws PERMISSION_DENIED. */

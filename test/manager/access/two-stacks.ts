@@ -57,11 +57,13 @@ const NODES = UPGRADED_CLUSTER.map((object) =>
 /** Returns a manager with the stacks blog and shop, and `skep`, which runs a command line as a caller. */
 export async function openTwoStacks() {
   const { api, store } = await openApi(...NODES);
+  const registry = { resolve };
   const leading = () => ({ volumes: { backups: { progressOf: () => undefined } } }) as never;
   const control = guard(
     controlMethods,
     controlHandlers({
-      ...{ api, store, resolve },
+      ...{ api, store },
+      resolve: (...question) => registry.resolve(...question),
       root: createRootControl({ store, nowMs: Date.now, random: systemRandom, log: () => undefined }),
       volumes: volumeCalls({
         store,
@@ -103,5 +105,5 @@ export async function openTwoStacks() {
   for (const kind of ['secret', 'config'])
     await admin(`${kind} create --label com.docker.stack.namespace=blog blog_key -`, 'blog-value');
   await must(DEPLOYER, `service create -d ${IN_SHOP} --name shop_web nginx@${DIGEST}`);
-  return { control, store, skep, must, admin, image: `nginx@${DIGEST}` };
+  return { registry, control, store, skep, must, admin, image: `nginx@${DIGEST}` };
 }

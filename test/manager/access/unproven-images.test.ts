@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { mapContainers } from '../../../lib/services/sidecars.ts';
 import { requireUsableImage } from '../../../manager/access/core/images.ts';
 import { createTask } from '../../../manager/orchestrator/slots.ts';
 import type { Caller } from '../../../proto/messages.ts';
@@ -133,7 +134,7 @@ describe('a removed service with a private image', () => {
     );
     await must(BLOG_DEPLOYER, 'service rm blog_early');
     await report({ images: [PRIVATE] });
-    return swarm;
+    return { ...swarm, spec, registryLogin };
   }
 
   it('returns by the rollback of its deployer, and shows its login to the registry again', async () => {
@@ -141,6 +142,24 @@ describe('a removed service with a private image', () => {
     await must(BLOG_DEPLOYER, 'stack rollback --detach blog');
     assert.equal(service().registryLogin?.password, 'right');
     assertClosed();
+  });
+
+  it('can be created again with its login while the registry is silent, and only then', async () => {
+    const { registry, control, report, spec, registryLogin, assertOpen } = await withRemoved('right');
+    await report({ images: [{ ...PRIVATE, digests: [`${REPOSITORY}@sha256:${'d'.repeat(64)}`] }] });
+    const create = (image: string, password: string, failure = {}) => {
+      registry.resolve = async (reference) => ({ kind: 'failed', reference, reason: 'no', ...failure });
+      const task = mapContainers(spec.task, (container) => ({ ...container, image }));
+      return control.createService(
+        { spec: { ...spec, task }, registryLogin: { ...registryLogin, password } },
+        callBy(BLOG_DEPLOYER),
+      );
+    };
+    await assert.rejects(create(IMAGE, 'wrong'), /another stack/);
+    await assert.rejects(create(`${REPOSITORY}:2`, 'right'), /another stack/);
+    await assert.rejects(create(IMAGE, 'right', { isLoginRefused: true }), /refused the login/);
+    await create(IMAGE, 'right');
+    assertOpen();
   });
 
   it('does not return if it never had access, and the refusal names the login', async () => {

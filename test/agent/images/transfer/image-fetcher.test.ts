@@ -64,6 +64,15 @@ describe('the fetcher of images', () => {
     await assert.rejects(fetchTo(await node()));
   });
 
+  it('keeps a copy private', async (test) => {
+    const [source, target] = [await node(image), await node()];
+    const { images } = source.exchange;
+    const original = { ...images.inspect(image.documents.id), privateRepositories: ['registry.test/web'] };
+    test.mock.method(images, 'inspect', () => original);
+    await target.fetcher.fetch(requestOf([source]), silentOptions());
+    assert.deepEqual(target.exchange.received[0]?.privateRepositories, ['registry.test/web']);
+  });
+
   it('copies an image with its name, manifests and origin', async () => {
     const [source, target] = [await node(image), await node()];
     const progress: ImageProgress[] = [];
