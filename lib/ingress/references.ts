@@ -2,13 +2,13 @@
 
 import type { BoundName, IngressSpec, LoginStep, Service } from '../domain/objects.ts';
 import { invalidArgument, SkepError } from '../errors.ts';
-import { shortList } from '../lists.ts';
+import { groupBy, shortList } from '../lists.ts';
 import { isSameData } from '../same-data.ts';
 import { STACK_LABEL } from '../text/labels.ts';
 import { quote } from '../text/requirements.ts';
 import { ingressOf } from './ingress.ts';
 import { middlewaresOf, type Options, referenceOf, traefikLabelsOf } from './traefik-labels.ts';
-import type { RouterContext } from './traefik-routers.ts';
+import { mayBeRedirect, type RouterContext } from './traefik-routers.ts';
 
 export type WebService = Pick<Service, 'id' | 'createdAtMs' | 'spec' | 'leavesAtMs' | 'boundNames'>;
 
@@ -156,7 +156,7 @@ function loginFinder(services: readonly WebService[], address: string) {
         : `the login at ${url.hostname} must be a service of this swarm that has a domain, or Traefik's labels with a port`,
     );
   };
-  return { name, find };
+  return { name, find, isKnown: candidates.length > 0 || atDomain !== undefined };
 }
 
 /** Returns `find` with a cache for its results and refusals. */
@@ -183,7 +183,10 @@ function createScope(services: readonly WebService[], ofSwarm: (name: string) =>
   const definitions = (part: Part, name: string) => parts(part).get(name) ?? [];
   return {
     parts,
-    defines: (part: Part, name: string) => definitions(part, name).some(isEnabled),
+    definers: (part: Part, name: string) =>
+      definitions(part, name)
+        .filter(isEnabled)
+        .map(({ service }) => service),
     middleware: remembering((name) => middlewareIn(definitions('middlewares', name), name, ofSwarm(name))),
     service: remembering((name) => {
       const owners = definitions('services', name).filter(isEnabled);
@@ -204,28 +207,43 @@ export function stackKeyOf(service: WebService | undefined): string {
   return service?.spec.labels[STACK_LABEL]?.toLowerCase() ?? '';
 }
 
-export function isBound(service: WebService | undefined, { kind, stack, name }: BoundName): boolean {
-  const items = service?.boundNames?.items ?? [];
-  return items.some((one) => one.kind === kind && one.stack === stack && one.name === name);
+type Name = Pick<BoundName, 'kind' | 'stack' | 'name'>;
+
+export function findName(
+  names: readonly BoundName[] | undefined,
+  { kind, stack, name }: Name,
+): BoundName | undefined {
+  return names?.find((one) => one.kind === kind && one.stack === stack && one.name === name);
 }
 
-/**
- * Returns the context for the routes of each service. A name means the stack of its writer first, and no other stack
- * once it is bound. `onOwnName` gets the names that need no other stack.
- */
-export function createContexts(
-  services: readonly WebService[],
-  settings: IngressSpec | undefined,
-): (user: WebService, onOwnName?: (name: BoundName) => void) => RouterContext {
-  const ofSwarm = (name: string) => settings && middlewaresOf(settings.middlewares).get(name);
+export function namesOfStacks(keys: readonly string[]): string {
+  return shortList(keys.map((key) => (key === '' ? 'the services without a stack' : `stack ${key}`)));
+}
+
+function foundIn(name: Name, definers: readonly WebService[]): BoundName {
+  const lenders = [...new Set(definers.map(stackKeyOf))].filter((stack) => stack !== name.stack);
+  return { ...name, lenders: lenders.sort(), formerLenders: [] };
+}
+
+/** The text does not depend on other stacks, which could otherwise change the route. */
+function lostName({ kind, name, stack, lenders }: BoundName): SkepError {
+  const place = namesOfStacks(lenders.length > 0 ? lenders : [stack]);
+  const [fault, otherName] =
+    kind === 'login' ? ['has no service with a domain', 'its full name'] : ['is not defined', 'a new name'];
+  return invalidArgument(
+    `the ${kind} ${name} ${fault} in ${place}: if it has moved, use ${otherName}, or run skep stack deploy for this site as an admin`,
+  );
+}
+
+function createScopes(services: readonly WebService[], ofSwarm: (name: string) => Options | undefined) {
   const all = createScope(services, ofSwarm);
-  const stacks = new Map<string, WebService[]>();
-  for (const service of services) {
-    const members = stacks.get(stackKeyOf(service)) ?? [];
-    members.push(service);
-    stacks.set(stackKeyOf(service), members);
-  }
-  const scopeOf = remembering((stack) => createScope(stacks.get(stack) ?? [], ofSwarm));
+  const members = groupBy(services, stackKeyOf);
+  const scopes = remembering((key) =>
+    createScope(
+      key.split('\n').flatMap((stack) => members.get(stack) ?? []),
+      ofSwarm,
+    ),
+  );
   let writers: ReadonlyMap<Options, WebService> | undefined;
   const writerOf = (definition: Options) => {
     writers ??= new Map(
@@ -233,20 +251,32 @@ export function createContexts(
     );
     return writers.get(definition);
   };
-  return (user, onOwnName) => {
+  return { all, writerOf, scopeOf: (...stacks: readonly string[]) => scopes(stacks.join('\n')) };
+}
+
+/**
+ * Returns the context for the routes of each service. A name means the stack of its writer first, and once it is bound,
+ * no other stacks than its lenders. `onFound` learns where each name is found.
+ */
+export function createContexts(
+  services: readonly WebService[],
+  settings: IngressSpec | undefined,
+): (user: WebService, onFound?: (name: BoundName) => void) => RouterContext {
+  const ofSwarm = (name: string) => settings && middlewaresOf(settings.middlewares).get(name);
+  const { all, writerOf, scopeOf } = createScopes(services, ofSwarm);
+  return (user, onFound) => {
     const placeOf = (
       kind: 'middleware' | 'service' | 'login',
       name: string,
       definition: Options | undefined,
     ) => {
       const writer = definition === undefined ? user : writerOf(definition);
-      const bound = { kind, stack: stackKeyOf(writer), name };
-      const isOwn =
-        isBound(user, bound) ||
-        isBound(writer, bound) ||
-        (kind !== 'login' && bound.stack !== '' && scopeOf(bound.stack).defines(`${kind}s`, name));
-      if (isOwn) onOwnName?.(bound);
-      return { writer, bound, scope: isOwn ? scopeOf(bound.stack) : all };
+      const stack = stackKeyOf(writer);
+      const key = { kind, stack, name };
+      const bound = findName(writer?.boundNames?.items, key) ?? findName(user.boundNames?.items, key);
+      const isOwn = kind !== 'login' && stack !== '' && scopeOf(stack).definers(`${kind}s`, name).length > 0;
+      const lenders = isOwn ? [] : bound?.lenders;
+      return { writer, key, bound, scope: lenders === undefined ? all : scopeOf(stack, ...lenders) };
     };
     return {
       entryPoints: settings?.entryPoints ?? {},
@@ -254,17 +284,24 @@ export function createContexts(
       middleware: (reference, definition) => {
         const { name, provider } = referenceOf(reference);
         if (provider !== '') return ofSwarm(name);
-        const { bound, scope } = placeOf('middleware', name, definition);
+        const { key, bound, scope } = placeOf('middleware', name, definition);
         const found = scope.middleware(name);
-        if (found !== undefined && found === ofSwarm(name)) onOwnName?.(bound);
+        if (found !== undefined) onFound?.(foundIn(key, scope.definers('middlewares', name)));
+        else if (bound !== undefined && !mayBeRedirect(name)) throw lostName(bound);
         return found;
       },
-      service: (name, definition) => placeOf('service', name, definition).scope.service(name),
+      service: (name, definition) => {
+        const { key, scope } = placeOf('service', name, definition);
+        const found = scope.service(name);
+        onFound?.(foundIn(key, scope.definers('services', name)));
+        return found;
+      },
       loginAt: (address, definition) => {
-        const { name } = all.logins(address);
-        const { writer, bound, scope } = placeOf('login', name, definition);
-        const { login, named } = scope.logins(address).find(writer);
-        if (bound.stack !== '' && stackKeyOf(named) === bound.stack) onOwnName?.(bound);
+        const { writer, key, bound, scope } = placeOf('login', all.logins(address).name, definition);
+        const { find, isKnown } = scope.logins(address);
+        if (bound !== undefined && !isKnown) throw lostName(bound);
+        const { login, named } = find(writer);
+        if (named !== undefined) onFound?.(foundIn(key, [named]));
         return login;
       },
     };

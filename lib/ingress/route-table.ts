@@ -17,7 +17,7 @@ import { hasOwnDomains, isWebService, usesLabels } from './ingress.ts';
 import { ownRoutes, redirectRoutes, type StepResolver, withOwnSettings } from './own-routes.ts';
 import { type RankedRoute, rankAmong } from './priorities.ts';
 import { createContexts, type Lookup, recording, type WebService } from './references.ts';
-import { type IgnoredLabels, traefikLabelsOf } from './traefik-labels.ts';
+import { type IgnoredLabels, listOf, traefikLabelsOf } from './traefik-labels.ts';
 import {
   type LabelledRoute,
   labelledRoutes,
@@ -118,8 +118,10 @@ function draftOf(spec: ServiceSpec, context: RouterContext): Draft {
   };
 }
 
-/** Returns a function that lists what the routes of a service find in the stack that names it, or in the swarm. */
-export function createOwnNameFinder(
+const NAMING_OPTIONS = ['chain.middlewares', 'forwardauth.address', 'errors.service'];
+
+/** Returns a function that lists where the routes of a service find what they name. */
+export function createNameFinder(
   all: Iterable<WebService>,
   settings: IngressSpec | undefined,
 ): (service: WebService) => readonly BoundName[] {
@@ -130,11 +132,20 @@ export function createOwnNameFinder(
   return (service) => {
     const names = new Map<string, BoundName>();
     const context = contextOf(service, (name) => names.set(JSON.stringify(name), name));
-    draftOf(service.spec, context);
-    // Its middlewares may have routers only in other services.
+    const { routes } = currentDraft(service.spec, context, settings);
     const labels = traefikLabelsOf(service.spec.labels);
-    for (const name of labels?.middlewares.keys() ?? [])
-      tryOr(() => stepsOfMiddlewares([name], labels, context), []);
+    const { middlewares, login } = service.spec.ingress ?? {};
+    // A route ends at its first fault, and the routers that use these names may be in other services.
+    const faulty = routes.some(({ refusal }) => refusal !== undefined) ? labels?.routers.values() : undefined;
+    const references = new Set([
+      ...[...(labels?.middlewares ?? [])].flatMap(([name, options]) =>
+        NAMING_OPTIONS.some((option) => listOf(options, option).length > 0) ? name : [],
+      ),
+      ...[...(faulty ?? [])].flatMap((router) => listOf(router, 'middlewares')),
+      ...(middlewares?.items ?? []).map((name) => swarmFirst(name, context)),
+    ]);
+    for (const name of references) tryOr(() => stepsOfMiddlewares([name], labels, context), []);
+    if (login !== undefined) tryOr(() => context.loginAt(login), undefined);
     return [...names.values()];
   };
 }
@@ -148,23 +159,19 @@ interface KnownDraft {
 /** A cache, because the leader needs the table after each change. Specifications are never changed in place. */
 const drafts = new WeakMap<ServiceSpec, KnownDraft>();
 
+function currentDraft(spec: ServiceSpec, context: RouterContext, settings: IngressSpec | undefined): Draft {
+  const known = drafts.get(spec);
+  if (known !== undefined && known.settings === settings && known.lookups.every((isSame) => isSame(context)))
+    return known.draft;
+  const lookups: Lookup[] = [];
+  const draft = draftOf(spec, recording(context, lookups));
+  drafts.set(spec, { settings, lookups, draft });
+  return draft;
+}
+
 function draftsOf(services: readonly WebService[], settings: IngressSpec | undefined): Map<string, Draft> {
   const contextOf = createContexts(services, settings);
-  const byId = new Map<string, Draft>();
-  for (const service of services) {
-    const context = contextOf(service);
-    let known = drafts.get(service.spec);
-    if (
-      known === undefined ||
-      known.settings !== settings ||
-      !known.lookups.every((isSame) => isSame(context))
-    ) {
-      const lookups: Lookup[] = [];
-      known = { settings, lookups, draft: draftOf(service.spec, recording(context, lookups)) };
-      drafts.set(service.spec, known);
-    }
-    byId.set(service.id, known.draft);
-  }
+  const byId = new Map(services.map((one) => [one.id, currentDraft(one.spec, contextOf(one), settings)]));
   // A route belongs to the service whose tasks get its requests.
   for (const { id, spec } of services) {
     for (const route of byId.get(id)?.routes ?? []) {

@@ -215,6 +215,10 @@ function ownMiddleware(own: TraefikLabels | undefined, reference: string): Optio
 
 const TO_HTTPS: WebStep = { https: { status: 308, needsCertificate: false } };
 
+export function mayBeRedirect(reference: string): boolean {
+  return /redirect|https/i.test(reference);
+}
+
 function routerSteps(
   labels: TraefikLabels,
   router: Options,
@@ -227,7 +231,7 @@ function routerSteps(
   const redirect = references.find(
     (reference) =>
       isOnlyPlain &&
-      /redirect|https/i.test(reference) &&
+      mayBeRedirect(reference) &&
       (ownMiddleware(labels, reference) ?? context.middleware(reference)) === undefined,
   );
   if (redirect === undefined) return stepsOfMiddlewares(references, labels, context, ignore);

@@ -16,6 +16,7 @@ import { webSettingsOf } from '../ingress/ingress.ts';
 import { covers, isSameAddress } from '../ingress/matches.ts';
 import { labelsOf } from '../ingress/mixed-routes.ts';
 import { hostsCovering } from '../ingress/priorities.ts';
+import { findName, stackKeyOf } from '../ingress/references.ts';
 import { type RouteTable, routeTable, type ServiceRoutes } from '../ingress/route-table.ts';
 import { listOf, middlewaresOf, referenceOf, traefikLabelsOf } from '../ingress/traefik-labels.ts';
 import { groupBy } from '../lists.ts';
@@ -110,7 +111,7 @@ export function withRoutes(entry: ServiceRoutes, routes: readonly WebRoute[]): S
 
 /**
  * Adds to the previous version of a service the middlewares that the last change of another service of its stack has
- * dropped, and that nobody defines now. They may be stale, so they only guard what the new version would serve anyway.
+ * dropped, and that it lacks now. They may be stale, so they only guard what the new version would serve anyway.
  */
 function withDroppedMiddlewares(
   service: Service,
@@ -119,6 +120,7 @@ function withDroppedMiddlewares(
 ): Service {
   const definitionIn = (spec: ServiceSpec | undefined, name: string) =>
     spec && traefikLabelsOf(spec.labels)?.middlewares.get(name);
+  const members = serving.filter((other) => stackOf(other) === stackOf(service));
   let { labels } = service.spec;
   const routers = [...(traefikLabelsOf(labels)?.routers.values() ?? [])];
   const references = new Set(routers.flatMap((router) => listOf(router, 'middlewares')));
@@ -126,10 +128,14 @@ function withDroppedMiddlewares(
     const { name, provider } = referenceOf(reference);
     if (provider !== '' || (settings && middlewaresOf(settings.middlewares).has(name))) continue;
     let options = definitionIn(service.spec, name);
-    if (options === undefined && !serving.some(({ spec }) => definitionIn(spec, name))) {
-      [options] = serving
-        .filter((other) => stackOf(other) === stackOf(service))
-        .flatMap(({ previousSpec }) => definitionIn(previousSpec, name) ?? []);
+    const bound = findName(service.boundNames?.items, {
+      kind: 'middleware',
+      stack: stackKeyOf(service),
+      name,
+    });
+    const lenders = serving.filter((other) => bound?.lenders.includes(stackKeyOf(other)));
+    if (options === undefined && ![...members, ...lenders].some(({ spec }) => definitionIn(spec, name))) {
+      [options] = members.flatMap(({ previousSpec }) => definitionIn(previousSpec, name) ?? []);
       if (options !== undefined) labels = { ...labels, ...labelsOf(options) };
     }
     for (const link of listOf(options ?? new Map(), 'chain.middlewares')) references.add(link);

@@ -3,7 +3,6 @@ import type { Call } from '../../proto/method.ts';
 import { requireCurrentRights } from '../access/core/callers.ts';
 import { requireAllowedChanges } from '../access/core/check-changes.ts';
 import { withUnprovenImages } from '../rules/owners/image-proofs.ts';
-import { withBoundNames } from '../rules/web/bound-names.ts';
 import { noticingStore } from '../store/noticing-store.ts';
 import type { Store } from '../store/store.ts';
 
@@ -24,9 +23,9 @@ export function storeOfCall(
       store.update((view) => {
         requireCurrentRights(view, caller, Date.now());
         const changes = decide(view);
-        if (!isLimited(caller)) return withBoundNames(view, changes);
+        if (!isLimited(caller)) return changes;
         requireAllowedChanges(view, caller, changes, provenImages);
-        return withBoundNames(view, withUnprovenImages(view, changes, shown));
+        return withUnprovenImages(view, changes, shown);
       }),
   };
   return trail === undefined ? checked : noticingStore(checked, trail.changed);

@@ -13,12 +13,13 @@ import type {
 } from '../../../lib/domain/objects.ts';
 import { addressOfClosed, releaseCommand } from '../../../lib/ingress/closed-paths.ts';
 import { movingRoutes } from '../../../lib/ingress/domain-moves.ts';
-import { isBound, stackKeyOf } from '../../../lib/ingress/references.ts';
+import { labelsOf } from '../../../lib/ingress/mixed-routes.ts';
+import { findName, stackKeyOf } from '../../../lib/ingress/references.ts';
 import type { RouteTable } from '../../../lib/ingress/route-table.ts';
 import { listOf, middlewaresOf, referenceOf, traefikLabelsOf } from '../../../lib/ingress/traefik-labels.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { ownProxies } from '../../../lib/services/own-proxies.ts';
-import { isShared, placeOfService } from '../../rules/owners/places.ts';
+import { isShared, isSharedDomain, placeOfService } from '../../rules/owners/places.ts';
 import { withBoundNames } from '../../rules/web/bound-names.ts';
 import { heirServices } from '../../rules/web/closed-path-rules.ts';
 import { closedPathsOf, proxyFactsOf, routesOf, webServicesAfter } from '../../rules/web/web-routes.ts';
@@ -76,6 +77,7 @@ function requireOwnHosts(candidate: Candidate, before: RouteTable, after: RouteT
     const isFree =
       !host.startsWith('*.') &&
       host !== view.cluster?.spec.ingress?.dashboardDomain &&
+      !isSharedDomain(view, host) &&
       !others.some((other) => other.host === host || isBelow(other.host, host));
     if (!isFree && !hasShare && !had.some((earlier) => earlier.host === host))
       throw needsShare(
@@ -124,7 +126,8 @@ function requireOwnMiddlewares(candidate: Candidate, bound: Service | undefined)
   const kept = stack === undefined && before !== undefined ? middlewaresNamedBy(before.spec) : [];
   const isOfStack = (middleware: string) =>
     stack !== undefined &&
-    isBound(bound, { kind: 'middleware', stack: stackKeyOf(service), name: middleware });
+    findName(bound?.boundNames?.items, { kind: 'middleware', stack: stackKeyOf(service), name: middleware })
+      ?.lenders.length === 0;
   const borrowed = middlewaresNamedBy(service.spec).find(
     (middleware) =>
       !defined.includes(middleware) &&
@@ -145,6 +148,26 @@ function requireOwnMiddlewares(candidate: Candidate, bound: Service | undefined)
     SWARM_OPERATOR,
     'an admin can make it a middleware of the swarm: skep ingress middleware',
   );
+}
+
+/** A second definition would close the next site that takes the middleware from a shared stack. */
+function requireUnsharedNames({ view, caller, service }: Candidate, others: readonly Service[]): void {
+  const stack = stackKeyOf(service);
+  const defines = ({ spec }: Service, name: string) => traefikLabelsOf(spec.labels)?.middlewares.has(name);
+  const shared = others
+    .flatMap(({ boundNames }) => boundNames?.items ?? [])
+    .filter(({ kind, lenders }) => kind === 'middleware' && lenders.length > 0 && !lenders.includes(stack))
+    .find(({ name }) => {
+      if (!defines(service, name)) return false;
+      const definers = view.servicesBy.onWeb().filter((one) => defines(one, name));
+      const labelsIn = ({ spec }: Service) => labelsOf(traefikLabelsOf(spec.labels)?.middlewares.get(name));
+      return !definers.some(
+        (one) => stackKeyOf(one) === stack || isSameData(labelsIn(one), labelsIn(service)),
+      );
+    });
+  if (shared === undefined) return;
+  const asked = `define the middleware ${shared.name}, which the routes of a service of another stack take from a third`;
+  throw denied(caller, asked, SWARM_OPERATOR, 'choose another name');
 }
 
 function requireOwnTargets(candidate: Candidate, { name, steps, refusal }: WebRoute): void {
@@ -196,7 +219,8 @@ export function requireOwnRoutes(
   candidates: readonly Candidate[],
 ): void {
   const before = routesOf(view);
-  const after = routesOf(view, changes);
+  const completed = withBoundNames(view, changes);
+  const after = routesOf(view, completed);
   for (const [id, entry] of before) {
     if (after.get(id)?.web === entry.web || mayChange(id)) continue;
     if (isSameData(withoutPriorities(before, id), withoutPriorities(after, id))) continue;
@@ -204,7 +228,7 @@ export function requireOwnRoutes(
       'it uses a router, service, middleware or login with a name that this change defines or removes';
     throw denied(caller, 'change the routes of a service of another stack', SWARM_OPERATOR, help);
   }
-  const bound = webServicesAfter(view, withBoundNames(view, changes));
+  const bound = webServicesAfter(view, completed);
   for (const candidate of candidates) {
     const { spec, id } = candidate.service;
     const holders = movingRoutes(spec).flatMap(
@@ -217,6 +241,12 @@ export function requireOwnRoutes(
         'the role deployer for that stack',
       );
     requireOwnMiddlewares(candidate, bound.get(id));
+    requireUnsharedNames(
+      candidate,
+      [...bound.values()].filter(
+        (other) => other.id !== id && view.services.has(other.id) && !mayChange(other.id),
+      ),
+    );
     requireOwnHosts(candidate, before, after);
     for (const route of after.get(id)?.web.routes ?? []) requireOwnTargets(candidate, route);
   }

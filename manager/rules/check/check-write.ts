@@ -12,6 +12,7 @@ import type { StoreView, WriteGuard } from '../../store/store.ts';
 import { limitedStackOf } from '../limits/limited-stacks.ts';
 import { limitRefusal } from '../limits/needs.ts';
 import type { Steps } from '../rule.ts';
+import { withBoundNames } from '../web/bound-names.ts';
 import { withClosures } from '../web/closed-path-rules.ts';
 import { siteWarnings } from '../web/route-warnings.ts';
 import { errorOf, type ObjectCode, objectViolation } from './object-table.ts';
@@ -255,5 +256,5 @@ export function withStoredDeploy(changes: readonly Change[], deploy: Deploy): re
 /** The guard of a manager's store. Whatever has not passed the check yet counts as the leader's own write. */
 export const guardWrite: WriteGuard = (view, changes) => {
   if (!passed.delete(changes)) requireValid(checkWrite(view, changes, { writer: 'leader' }));
-  return withClosures(view, changes);
+  return withBoundNames(view, withClosures(view, changes));
 };

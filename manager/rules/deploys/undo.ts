@@ -47,7 +47,8 @@ import { servicesOfStack, sortByDependencies } from '../stacks/stack-services.ts
 import { withoutTakenClaims } from '../versions/held-claims.ts';
 import { abortRelease, canAbort, contentWarnings } from '../versions/release-rules.ts';
 import { removedVolumeWarnings, rollBackTo } from '../versions/rollback-rules.ts';
-import { replaceSpec } from '../versions/service-revisions.ts';
+import { asFailed, replaceSpec } from '../versions/service-revisions.ts';
+import { returnNames } from '../web/bound-names.ts';
 import { withMoves } from '../web/domain-moves.ts';
 import { recordedServices } from '../web/past-sites.ts';
 import {
@@ -233,23 +234,6 @@ function recreate(
   };
   const warnings = removedVolumeWarnings(draft.view, undefined, spec);
   return storeService(draft.view, context, undefined, { service: asReturned(service), warnings });
-}
-
-/** Marks the version that the changes leave as failed, so that no rollback of the service returns to it. */
-function asFailed(changes: readonly Change[], { spec }: Service): readonly Change[] {
-  const newest = changes.findLast((change) => change.kind === 'put' && change.object.kind === 'revision');
-  return changes.map((change): Change => {
-    if (change.kind === 'remove') return change;
-    const { object } = change;
-    if (object.kind === 'service')
-      return {
-        kind: 'put',
-        object: { ...object, previousSpec: spec, unproven: 'previousSpec', previousOutcome: 'failed' },
-      };
-    return object.kind === 'revision' && change === newest
-      ? { kind: 'put', object: { ...object, formerOutcome: 'failed' } }
-      : change;
-  });
 }
 
 function isSameButForRestarts(left: ServiceSpec, right: ServiceSpec): boolean {
@@ -467,6 +451,7 @@ export function undoRule(
   const { parts } = undoing;
   restoreRemoved(undoing);
   returnServices(undoing);
+  returnNames(view, draft, last.stack);
   if (!undo.keepsVersions) warnOfNarrowed(undoing);
   requireFreeAfterPrune(members, draft.view);
   returnNetworks(undoing);

@@ -73,11 +73,13 @@ export function withUnprovenImages(
   changes: readonly Change[],
   shown: ReadonlySet<string>,
 ): readonly Change[] {
-  return changes.map((change) =>
-    change.kind === 'put' && change.object.kind === 'service'
-      ? { ...change, object: marked(view, change.object, shown) }
-      : change,
-  );
+  const all = changes.map((change) => {
+    if (change.kind !== 'put' || change.object.kind !== 'service') return change;
+    const object = marked(view, change.object, shown);
+    return object === change.object ? change : { ...change, object };
+  });
+  // The store checks a new list again.
+  return all.every((change, at) => change === changes[at]) ? changes : all;
 }
 
 function hasAskedRegistry({ nodes }: StoreView, task: Task, repository: string): boolean {

@@ -57,3 +57,7 @@ export function isShared(
     (share) => share.kind === kind && isIt(share.name) && isSameStack(share.stack, stack),
   );
 }
+
+export function isSharedDomain({ cluster }: Pick<StoreView, 'cluster'>, host: string): boolean {
+  return accessOf(cluster).shares.some(({ kind, name }) => kind === 'domain' && isSameName(name, host));
+}

@@ -31,6 +31,7 @@ import { decideAbout, type Outcome, type RuleContext, type SteppedOutcome, type 
 import { serviceRemoval } from '../services/service-rules.ts';
 import { requireNoSecondWriter } from '../volumes/second-writers.ts';
 import { type StackBackups, stackBackupsRule } from '../volumes/stack-backups.ts';
+import { followMovedNames } from '../web/bound-names.ts';
 import { outlastingPrune, requireFreeAfterPrune, stackMoveWarnings } from './stack-domains.ts';
 import {
   deployFiles,
@@ -292,6 +293,7 @@ export function* deployStackSteps(
   const replicas = deployReplicas(draft, context, request.replicas ?? []);
   const keyWarnings = backups.result.isKeyNew ? [NEW_KEY_WARNING] : [];
   draft.add(stackChanges(before, context, deployedState(name, before, [...networks, ...remaining])));
+  const moved = context.isLimited === true ? [] : followMovedNames(view, draft, name);
   const deployed = parts.flatMap(({ id }) => draft.view.services.get(id) ?? []);
   const changes = fitInOneEntry(draft.changes);
   const members = servicesOfStack(view, name);
@@ -303,7 +305,7 @@ export function* deployStackSteps(
     namesServices: true,
     hintFor,
   });
-  const checked = warningsOf(findings, warnings);
+  const checked = warningsOf(findings, [...moved, ...warnings]);
   requireNoSecondWriter(view, deployed, remaining);
   const all = [...networks, ...files, ...parts, ...remaining, ...remainingFiles];
   const stored = managersHave(view, 'deploys')

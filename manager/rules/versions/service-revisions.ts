@@ -276,3 +276,20 @@ export function historyOf(view: StoreView, serviceId: string): readonly ServiceS
     .map(({ packedSpec }) => unpackSpec(packedSpec))
     .reverse();
 }
+
+/** Marks the version that the changes leave as failed, so that no rollback of the service returns to it. */
+export function asFailed(changes: readonly Change[], { spec }: Service): readonly Change[] {
+  const newest = changes.findLast((change) => change.kind === 'put' && change.object.kind === 'revision');
+  return changes.map((change): Change => {
+    if (change.kind === 'remove') return change;
+    const { object } = change;
+    if (object.kind === 'service')
+      return {
+        kind: 'put',
+        object: { ...object, previousSpec: spec, unproven: 'previousSpec', previousOutcome: 'failed' },
+      };
+    return object.kind === 'revision' && change === newest
+      ? { kind: 'put', object: { ...object, formerOutcome: 'failed' } }
+      : change;
+  });
+}

@@ -1,8 +1,14 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { routesOf } from '../../../manager/rules/web/web-routes.ts';
+import type { Change } from '../../../lib/domain/objects.ts';
+import { hasEnded } from '../../../lib/services/deploys.ts';
+import { storeOfCall } from '../../../manager/calls/call-store.ts';
+import { plannedRemovals } from '../../../manager/rules/deploys/last-removals.ts';
+import { serviceRemoval } from '../../../manager/rules/services/service-rules.ts';
+import { sitesNeeding } from '../../../manager/rules/stacks/stack-domains.ts';
+import { routesOf, servingRoutesOf } from '../../../manager/rules/web/web-routes.ts';
 import { routeFor } from '../../lib/ingress/labelled-services.ts';
-import { ADMINISTRATOR, tokenCaller } from '../../samples/call.ts';
+import { ADMINISTRATOR, callBy, tokenCaller } from '../../samples/call.ts';
 import { openTwoStacks } from './two-stacks.ts';
 
 const PORT = 'services.app.loadbalancer.server.port=80';
@@ -41,11 +47,30 @@ async function openSwarm(role: string) {
       Object.entries(parts).map(([name, part]) => [name, { image, ...part }]),
     );
     const file = JSON.stringify({ services, networks: { common: { external: true } } });
-    return skep(stack, `stack deploy -q --detach -c - ${stack}`, file);
+    return skep(stack, `stack deploy -q --detach --prune -c - ${stack}`, file);
   };
   const routeOf = (stack: string) =>
     routeFor(routesOf(store.view()), `https://${stack}.test`) ?? assert.fail(`${stack} has no route`);
-  return { admin, skep, deploy, routeOf };
+  const succeed = async () => {
+    await store.update((view) =>
+      [...view.services.values()]
+        .filter((one) => one.prunedUntilMs !== undefined && sitesNeeding(view, one).length === 0)
+        .map(serviceRemoval),
+    );
+    await store.update((view) =>
+      [...view.deploys.values()]
+        .filter((one) => !hasEnded(one))
+        .flatMap((one) => [
+          ...plannedRemovals(view, one),
+          { kind: 'put', object: { ...one, state: 'succeeded' } },
+        ]),
+    );
+  };
+  const asOfEarlierRelease = () =>
+    store.update(({ services }) =>
+      [...services.values()].map(({ boundNames: _, ...object }) => ({ kind: 'put', object })),
+    );
+  return { store, must, admin, skep, deploy, routeOf, succeed, asOfEarlierRelease };
 }
 
 for (const role of ['deployer', 'admin']) {
@@ -67,6 +92,15 @@ for (const role of ['deployer', 'admin']) {
           await deploy(stack, fileOf(stack));
           assert.equal(routeOf(stack).refusal, undefined);
         }
+      });
+
+      it(`keep their ${kind} apart if an earlier release has stored them`, async () => {
+        const { store, skep, deploy, routeOf, asOfEarlierRelease } = await openSwarm(role);
+        for (const stack of ['one', 'two']) await deploy(stack, fileOf(stack));
+        await asOfEarlierRelease();
+        assert.equal(store.view().servicesBy.named('one_site')[0]?.boundNames, undefined);
+        await skep('one', 'service rm one_other');
+        assert.notEqual(routeOf('one').refusal, undefined);
       });
     }
 
@@ -103,5 +137,142 @@ describe('a middleware that a site takes from another stack', () => {
       deploy('two', { other: labelled('middlewares.guard.compress=true') }),
       /routes of a service of another stack/,
     );
+  });
+});
+
+for (const kind of ['middleware', 'middleware of a chain', 'login service']) {
+  const whole = (stack: string) => FILES[kind]?.(stack) ?? assert.fail(kind);
+  const guardOf = (stack: string) => ({ other: whole(stack).other ?? {} });
+  const { other: _, ...borrower } = whole('one');
+
+  describe(`a ${kind} in a shared stack`, () => {
+    it('may come after the site, and no third stack replaces it', async () => {
+      const { admin, deploy, routeOf } = await openSwarm('admin');
+      await deploy('one', borrower);
+      await deploy('shared', guardOf('shared'));
+      const route = routeOf('one');
+      await deploy('two', guardOf('two'));
+      assert.deepEqual([routeOf('one'), route.refusal], [route, undefined]);
+      await admin('service rm shared_other');
+      assert.match(routeOf('one').refusal ?? '', /stack shared.*skep stack deploy/);
+      await deploy('shared', guardOf('shared'));
+      assert.equal(routeOf('one').refusal, undefined);
+    });
+
+    it('returns with a rollback, but not when the own one is lost', async () => {
+      const { admin, deploy, routeOf, succeed } = await openSwarm('admin');
+      await deploy('shared', guardOf('shared'));
+      await deploy('one', borrower);
+      await succeed();
+      const route = routeOf('one');
+      await deploy('one', { ...whole('one'), site: { ...borrower.site, environment: ['A=b'] } });
+      await succeed();
+      assert.notDeepEqual(routeOf('one'), route);
+      await admin('stack rollback --detach one');
+      await succeed();
+      assert.deepEqual(routeOf('one'), route);
+      await deploy('one', whole('one'));
+      await admin('service rm one_other');
+      assert.notEqual(routeOf('one').refusal, undefined);
+    });
+
+    it('takes over when an admin deploys the file without its own', async () => {
+      const { deploy, routeOf, succeed } = await openSwarm('admin');
+      await deploy('one', whole('one'));
+      await deploy('shared', guardOf('shared'));
+      const own = routeOf('one');
+      assert.match(await deploy('one', borrower), /now takes the .* from stack shared/);
+      assert.equal(routeOf('one').refusal, undefined);
+      await succeed();
+      assert.notDeepEqual(routeOf('one'), own);
+      assert.equal(routeOf('one').refusal, undefined);
+    });
+
+    it('does not take over if a deployer has written to that stack', async () => {
+      const { must, deploy, routeOf, succeed } = await openSwarm('admin');
+      await deploy('one', whole('one'));
+      await deploy('two', guardOf('two'));
+      await must(
+        tokenCaller({ role: 'deployer', stack: 'two' }),
+        'service update -d --env-add A=b two_other',
+      );
+      const own = routeOf('one');
+      await deploy('one', borrower);
+      await succeed();
+      assert.deepEqual(routeOf('one'), own);
+    });
+  });
+}
+
+describe('the rollback of a service that has added a middleware', () => {
+  it('returns its sites to that of the shared stack', async () => {
+    const { admin, deploy, routeOf } = await openSwarm('admin');
+    await deploy('shared', { other: labelled(header('shared')) });
+    await deploy('one', { site: guarded('one'), other: labelled() });
+    const route = routeOf('one');
+    await admin(`service update -d --label-add traefik.http.${header('one')} one_other`);
+    await admin('service update -d --force one_site');
+    await admin('service rollback -d one_other');
+    assert.deepEqual(routeOf('one'), route);
+  });
+});
+
+describe('a middleware that a deploy drops', () => {
+  it('guards the old tasks although another stack has its name', async () => {
+    const { store, deploy } = await openSwarm('admin');
+    const other = labelled('middlewares.m.ipallowlist.sourcerange=10.9.0.0/16');
+    await deploy('one', { site: guarded('one'), other });
+    await deploy('two', { other: labelled(header('two')) });
+    await deploy('one', { site: { ...site('one', PORT), environment: ['A=b'] }, other: labelled() });
+    assert.match(JSON.stringify(routeFor(servingRoutesOf(store.view()), 'https://one.test')), /10\.9\.0\.0/);
+  });
+});
+
+describe('a swarm with a manager of an earlier release', () => {
+  it('prefers the own stack, and binds names only after the upgrade', async () => {
+    const { store, admin, deploy, routeOf } = await openSwarm('admin');
+    const node = store.view().nodes.get('m1');
+    assert.ok(node?.description);
+    const earlier = { ...node, description: { ...node.description, logFormat: 8 } };
+    await store.update(() => [{ kind: 'put', object: earlier }]);
+    for (const stack of ['one', 'two'])
+      await deploy(stack, { site: guarded(stack), other: labelled(header(stack)) });
+    assert.match(JSON.stringify(routeOf('one').steps), /"one"/);
+    assert.equal(store.view().servicesBy.named('one_site')[0]?.boundNames, undefined);
+    await store.update(({ nodes }) => [
+      { kind: 'put', object: { ...node, version: nodes.get('m1')?.version ?? 0 } },
+    ]);
+    await admin('service rm one_other');
+    assert.match(routeOf('one').refusal ?? '', /not defined in stack one/);
+  });
+});
+
+describe('an unused domain with a share', () => {
+  it('is kept for that stack until an admin gives it away', async () => {
+    const { admin, deploy } = await openSwarm('deployer');
+    await admin('share add domain one.test --stack one');
+    const file = { site: site('one', PORT) };
+    await assert.rejects(deploy('two', file), /share add domain one.test --stack two/);
+    await deploy('one', file);
+    await admin('service rm one_site');
+    await admin('share rm domain one.test --stack one');
+    await deploy('two', file);
+  });
+});
+
+describe('the store of a call', () => {
+  it('hands on the list of changes that has passed the check', async () => {
+    const { store, deploy } = await openSwarm('deployer');
+    await deploy('one', { site: site('one', PORT) });
+    const changes = store
+      .view()
+      .servicesBy.named('one_site')
+      .map((object): Change => ({ kind: 'put', object }));
+    const update: typeof store.update = (decide) => {
+      assert.equal(decide(store.view()), changes);
+      return store.update(decide);
+    };
+    for (const caller of [ADMINISTRATOR, tokenCaller({ role: 'deployer', stack: 'one' })])
+      await storeOfCall({ ...store, update }, callBy(caller)).update(() => changes);
   });
 });
