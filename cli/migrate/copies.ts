@@ -3,12 +3,13 @@
 import { dirname } from 'node:path';
 import { describeError, failedPrecondition, hasCode, ignoreNotFound, SkepError } from '../../lib/errors.ts';
 import { groupBy, shortList } from '../../lib/lists.ts';
+import { MIGRATION_LABEL } from '../../lib/text/labels.ts';
 import { formatByteSize, KIB } from '../../lib/text/units.ts';
 import { timeStamp } from '../../lib/time/stamp.ts';
 import type { ClusterVolume } from '../../proto/messages.ts';
 import type { Server } from '../commands/cluster/servers.ts';
 import { NO_TIMEOUT } from '../context.ts';
-import { hostnameOf, isInside, isShare, MIGRATION_LABEL } from './core/facts.ts';
+import { hostnameOf, isInside, isShare } from './core/facts.ts';
 import { isVolume } from './core/plan.ts';
 import type { Move } from './core/record.ts';
 import type { Data } from './core/service-data.ts';

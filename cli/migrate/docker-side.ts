@@ -2,6 +2,7 @@
 
 import { failedPrecondition, hasCode, ignoreNotFound, type SkepError } from '../../lib/errors.ts';
 import { isSameData } from '../../lib/same-data.ts';
+import { MIGRATION_LABEL } from '../../lib/text/labels.ts';
 import { MINUTE_MS } from '../../lib/text/units.ts';
 import {
   isDockerJob,
@@ -26,7 +27,6 @@ import {
   dockerMounts,
   hostnameOf,
   isAlive,
-  MIGRATION_LABEL,
   type RunningTask,
   runningTasks,
   SERVICE_ID_LABEL,

@@ -5,11 +5,11 @@ import { groupBy, shortList } from '../../lib/lists.ts';
 import { dataDifferences, isSameData } from '../../lib/same-data.ts';
 import { filesOfSpec } from '../../lib/services/file-versions.ts';
 import { mainContainerOf } from '../../lib/services/sidecars.ts';
-import { STACK_LABEL, stackOf } from '../../lib/text/labels.ts';
+import { MIGRATION_LABEL, STACK_LABEL, stackOf } from '../../lib/text/labels.ts';
 import { isSameName } from '../../lib/text/same-name.ts';
 import { awaitReported } from '../commands/stack/build-images.ts';
 import { makeFirstCopies } from './copies.ts';
-import { type Facts, hostnameOf, MIGRATION_LABEL } from './core/facts.ts';
+import { type Facts, hostnameOf } from './core/facts.ts';
 import {
   fileIdsOf,
   type Group,

@@ -2,8 +2,8 @@
 
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { failedPrecondition, ignoreNotFound } from '../../lib/errors.ts';
+import { MIGRATION_LABEL } from '../../lib/text/labels.ts';
 import type { DockerFile } from './core/docker-objects.ts';
-import { MIGRATION_LABEL } from './core/facts.ts';
 import { type Migration, type Move, STEPS, type Step } from './core/record.ts';
 import type { Session } from './session.ts';
 import { persistently } from './waiting.ts';

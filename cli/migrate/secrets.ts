@@ -1,8 +1,9 @@
 // Docker shows the content of a secret only to tasks. It comes here through SSH, and stays in memory.
 
 import { ignoreNotFound } from '../../lib/errors.ts';
+import { MIGRATION_LABEL } from '../../lib/text/labels.ts';
 import type { DockerFile, DockerService, DockerTask } from './core/docker-objects.ts';
-import { type Facts, MIGRATION_LABEL, runningTasks } from './core/facts.ts';
+import { type Facts, runningTasks } from './core/facts.ts';
 import { fileIdsOf } from './core/plan.ts';
 import { DOCKER } from './engine.ts';
 import { dockerMachine, type Session } from './session.ts';

@@ -8,14 +8,13 @@ import { ON_NO_NODE } from '../../lib/placement/placement.ts';
 import { isPortLabel } from '../../lib/services/port-restrictions.ts';
 import { imagesOf } from '../../lib/services/sidecars.ts';
 import { withConstraints } from '../../lib/specification/kept-parts.ts';
-import { stackOf } from '../../lib/text/labels.ts';
+import { MIGRATION_LABEL, OPENING_STEP, stackOf } from '../../lib/text/labels.ts';
 import { isSameName } from '../../lib/text/same-name.ts';
 import { MINUTE_MS } from '../../lib/text/units.ts';
 import type { CreateServiceRequest, DeployStackRequest } from '../../proto/messages.ts';
 import { loginOfService, loginsFor, SERVICE_CALL } from '../commands/service/registry-flags.ts';
 import { waitingServices } from '../format/progress.ts';
 import { longestStopMs } from './core/docker-changes.ts';
-import { MIGRATION_LABEL } from './core/facts.ts';
 import { contestedBy, holdingsOfContainer, holdingsOfService, isProxy } from './core/plan.ts';
 import { onOneOf } from './core/plan-service.ts';
 import type { Move, MovingService } from './core/record.ts';
@@ -38,7 +37,7 @@ function withClosedPorts(service: MovingService): MovingService {
 
 function withLabel(service: MovingService): MovingService {
   const { spec } = service.request;
-  const labels = { ...spec.labels, [MIGRATION_LABEL]: 'opening' };
+  const labels = { ...spec.labels, [MIGRATION_LABEL]: OPENING_STEP };
   return { ...service, request: { ...service.request, spec: { ...spec, labels } } };
 }
 

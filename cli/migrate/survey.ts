@@ -3,6 +3,7 @@
 import { ignoreNotFound, notFound } from '../../lib/errors.ts';
 import { groupBy } from '../../lib/lists.ts';
 import { ownEntry } from '../../lib/same-data.ts';
+import { MIGRATION_LABEL } from '../../lib/text/labels.ts';
 import { KIB, MS_PER_SECOND } from '../../lib/text/units.ts';
 import type { Server } from '../commands/cluster/servers.ts';
 import { isMarked } from './core/docker-changes.ts';
@@ -22,7 +23,6 @@ import {
   type Facts,
   type Host,
   isStarted,
-  MIGRATION_LABEL,
   type PathFacts,
   runningTasks,
   type Successor,

@@ -47,3 +47,8 @@ export function declaringStackOf(object: Parameters<typeof stackOf>[0]): string 
 export const KEEP_PREFIX = 'skep.keep.';
 /** Marks a job that is stopped because its version has already run. */
 export const FINISHED_LABEL = `${KEEP_PREFIX}finished`;
+
+/** Marks all that a migration from Docker creates or changes, in both swarms. */
+export const MIGRATION_LABEL = 'skep.migration';
+/** Its value on the services in Skep, in the last step before they get their final version. */
+export const OPENING_STEP = 'opening';

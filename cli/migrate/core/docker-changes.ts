@@ -2,10 +2,10 @@
 
 import { groupBy } from '../../../lib/lists.ts';
 import { mountPart } from '../../../lib/specification/kept-parts.ts';
-import { KEEP_PREFIX } from '../../../lib/text/labels.ts';
+import { KEEP_PREFIX, MIGRATION_LABEL } from '../../../lib/text/labels.ts';
 import { NANOSECONDS_PER_MS, parseBoolean } from '../../../lib/text/units.ts';
 import type { DockerPort, DockerService, DockerSpec } from './docker-objects.ts';
-import { dockerMounts, MIGRATION_LABEL } from './facts.ts';
+import { dockerMounts } from './facts.ts';
 import { type AddedMount, cleanPath } from './service-data.ts';
 
 const SCHEDULE_LABEL = 'swarm.cronjob.enable';

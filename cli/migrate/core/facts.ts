@@ -17,8 +17,6 @@ import type {
   TextMap,
 } from './docker-objects.ts';
 
-/** Marks all that a migration creates or changes, in both swarms. */
-export const MIGRATION_LABEL = 'skep.migration';
 export const SERVICE_ID_LABEL = 'com.docker.swarm.service.id';
 
 export interface PathFacts {

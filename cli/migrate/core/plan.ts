@@ -7,20 +7,12 @@ import { traefikLabelsOf } from '../../../lib/ingress/traefik-labels.ts';
 import { groupBy } from '../../../lib/lists.ts';
 import { mayBeOwnProxy } from '../../../lib/services/own-proxies.ts';
 import { mountsOf } from '../../../lib/services/sidecars.ts';
-import { STACK_LABEL } from '../../../lib/text/labels.ts';
+import { MIGRATION_LABEL, STACK_LABEL } from '../../../lib/text/labels.ts';
 import type { LocalContainer } from '../../../proto/messages.ts';
 import { isCronTool } from './adapt-service.ts';
 import { isScheduled } from './docker-changes.ts';
 import type { DockerContainer, DockerFile, DockerService } from './docker-objects.ts';
-import {
-  type Facts,
-  hostnameOf,
-  isInside,
-  isStarted,
-  MIGRATION_LABEL,
-  SERVICE_ID_LABEL,
-  successorOf,
-} from './facts.ts';
+import { type Facts, hostnameOf, isInside, isStarted, SERVICE_ID_LABEL, successorOf } from './facts.ts';
 import { changed, type Note, unsupported } from './notes.ts';
 import { type PlannedService, planService } from './plan-service.ts';
 import type { Migration, Move } from './record.ts';

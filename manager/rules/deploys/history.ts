@@ -8,6 +8,7 @@ import { shortList } from '../../../lib/lists.ts';
 import { awaitedParts, hasChanges, hasEnded, isRemoval, isSameRun } from '../../../lib/services/deploys.ts';
 import { exposedPortsOf } from '../../../lib/services/exposed-ports.ts';
 import { imageVolumeWarnings } from '../../../lib/services/hidden-volumes.ts';
+import { MIGRATION_LABEL, OPENING_STEP } from '../../../lib/text/labels.ts';
 import type {
   DeployReport,
   ListDeploysRequest,
@@ -22,6 +23,7 @@ import type { StoreView } from '../../store/store.ts';
 import { findService } from '../find.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
 import { servicesOfStack } from '../stacks/stack-services.ts';
+import { recordedServices } from '../web/past-sites.ts';
 import { namesAfter } from './earlier-state.ts';
 import { historyAround } from './new-deploy.ts';
 import { createStandings, progressOfPart } from './standing.ts';
@@ -129,6 +131,13 @@ function defaultTarget(history: readonly Deploy[], isPast = false): number {
   );
 }
 
+/** The steps before this one have closed ports, or only some of the services. */
+function opensMigratedStack(deploy: Deploy): boolean {
+  const isOpening = (spec: ServiceSpec | undefined) => spec?.labels[MIGRATION_LABEL] === OPENING_STEP;
+  if (deploy.scope !== 'stack' || deploy.action !== 'deploy') return false;
+  return recordedServices(deploy).some(({ before, after }) => isOpening(after) && !isOpening(before));
+}
+
 /** Returns the deploys after `to`. Throws unless all of them can be taken back. */
 function deploysAfter(name: string, history: readonly Deploy[], to: number): readonly Deploy[] {
   const help = `skep stack history ${name} lists its deploys`;
@@ -137,6 +146,14 @@ function deploysAfter(name: string, history: readonly Deploy[], to: number): rea
     throw failedPrecondition(`stack "${name}" has no earlier deploy that succeeded`, { help });
   if (to + undone.length !== history.at(-1)?.number)
     throw notFound(`stack "${name}" has no deploy ${to}`, { help });
+  if (history.some((deploy) => deploy.number >= to && opensMigratedStack(deploy))) {
+    throw failedPrecondition(
+      `stack "${name}" does not return to deploy ${to}, when its migration from Docker was not complete`,
+      {
+        help: `deploy the earlier files, or return to Docker and its old data with skep migrate undo ${name}`,
+      },
+    );
+  }
   const large = undone.find(({ wayBack }) => wayBack !== 'recorded');
   if (large !== undefined) {
     throw failedPrecondition(

@@ -105,7 +105,8 @@ export function describeSwitch(name: string, isBeside: boolean): void {
     });
 
     it('keeps the ports open in a rollback', async () => {
-      await skep('stack rollback shop');
+      const { stderr } = await scene.run(CLIENT_HOST, 'skep stack rollback shop');
+      assert.match(stderr, /migration from Docker/);
       assert.match(await skep('service ls'), /8070.*from 0\.0\.0\.0\/1 128/);
     });
 

@@ -55,6 +55,24 @@ describe('the rollback of a stack', () => {
     assert.deepEqual(await app.plan(fileOf('3')), []);
   });
 
+  it('returns to no step of a migration from Docker', async () => {
+    const app = openApplication();
+    const web = { image: 'web:1', ports: ['80:80'] };
+    const closed = { ...web, ports: [{ target: 80, published: 80, 'x-allow': ['192.0.2.255'] }] };
+    const opening = { ...web, deploy: { labels: { 'skep.migration': 'opening' } } };
+    for (const step of [closed, opening, web]) await app.deploy({ services: { web: step } });
+    for (const to of [undefined, 1, 2]) assert.throws(() => app.rollBack(to), /migration from Docker/);
+    // This brings the label back.
+    const request = { reference: 'app_web', version: 0, rollback: true };
+    app.ask((view, context) =>
+      withDeploy(view, context, updateServiceRule(view, context, request), { action: 'rollback' }),
+    );
+    await app.deploy({ services: { web: { ...web, image: 'web:2' } } });
+    assert.equal(app.rollBack(3).state, 'succeeded');
+    assert.deepEqual(await app.plan({ services: { web } }), []);
+    assert.throws(() => app.rollBack(), /migration from Docker/);
+  });
+
   it('names the commit of the built image to which it returns', async () => {
     const app = openApplication();
     await app.deploy({ services: { web: { image: 'web:latest' } } });
