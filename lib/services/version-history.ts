@@ -159,11 +159,25 @@ export function withLateResult(service: Service, tasks: readonly Task[]): Servic
   return { ...service, history: { ...history, versions } };
 }
 
-/** Returns the history with what the tasks tell about the current version; undefined if there is nothing to remember. */
+/** Releases up to 0.4.0 stored no results. Takes them from the tasks of earlier runs, before newer ones displace these. */
+function withListedResults(service: Service, tasks: readonly Task[]): Service {
+  const { history = NO_HISTORY, spec } = service;
+  if (!runsOnce(spec)) return service;
+  const unknown = tasks.filter((task) => knownVersion(service, task.spec) === undefined);
+  const completed = [...groupBy(unknown, (task) => versionKey(task.spec))]
+    .map(([key, ofRun]) => ({ key, result: resultOf(spec, ofRun) }))
+    .filter(({ result }) => result.isComplete);
+  if (completed.length === 0) return service;
+  const versions = [...history.versions, ...completed].slice(0, MAX_VERSIONS);
+  return { ...service, history: { ...history, versions } };
+}
+
+/** Returns the history with what the tasks tell about the versions; undefined if there is nothing to remember. */
 export function currentHistory(service: Service, tasks: readonly Task[]): VersionHistory | undefined {
   const { dependsOn, task } = service.spec;
   const hasStarted = dependsOn !== undefined && isCleared(service, tasks, task);
-  return withResult(hasStarted ? withKnown(service, { isCleared: true }) : service, tasks).history;
+  const cleared = hasStarted ? withKnown(service, { isCleared: true }) : service;
+  return withListedResults(withResult(cleared, tasks), tasks).history;
 }
 
 /** Adds to a service with a new version what there is to remember about the one `before`, whose tasks these are. */

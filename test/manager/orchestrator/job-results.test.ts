@@ -140,6 +140,18 @@ for (const mode of MODES) {
       assert.deepEqual([shop.starts, shop.outcome()], [[], 'settled']);
     });
 
+    it('keeps such a result when later runs displace its tasks', () => {
+      const shop = migratedShop(mode, { dependsOn: { items: [] } });
+      const { spec } = shop.job();
+      shop.migrate('app:unmigrated');
+      shop.put({ ...shop.job(), history: { versions: [] } });
+      for (let number = 2; number < 14; number++) shop.migrate(`app:${number}`);
+      shop.starts.length = 0;
+      const target = { spec, outcome: 'ran', isPrevious: false, undoneFiles: undefined } as const;
+      shop.ask((view, context) => rollBackTo(view, context, shop.job(), target));
+      assert.deepEqual([shop.starts, shop.outcome()], [[], 'settled']);
+    });
+
     it('runs no version while it is held back, nor when it is taken back then', () => {
       const shop = migratedShop(mode);
       shop.storeMigration('app:2');
