@@ -328,3 +328,29 @@ describe('the room of a slot', () => {
     });
   }
 });
+
+describe('the volume of a replica of 0.4.0', () => {
+  it('moves only once all managers can bind its task to it', () => {
+    const swarm = slotSwarm(8);
+    swarm.create(members(1));
+    const [from = ''] = swarm.nodes();
+    const to = from === 'h2' ? 'h3' : 'h2';
+    swarm.report(from, { 'data-1': 'first' });
+    assert.throws(() => swarm.move(to, 'data-1'), /runs an earlier version/);
+    swarm.upgrade();
+    swarm.finishMove(to, 'data-1');
+    assert.deepEqual(swarm.nodes(), [to]);
+  });
+
+  it('does not wait for the removal of the node that has it, if a former entry lists it too', () => {
+    const swarm = slotSwarm();
+    swarm.create(members(1));
+    swarm.claim(swarm.running()[0], { 'data-1': 'first' });
+    const other = swarm.nodes()[0] === 'h2' ? 'h3' : 'h2';
+    const isWaiting = () => listClusterVolumes(swarm.plane.view).some(({ hasRejoined }) => hasRejoined);
+    swarm.report(other, { 'data-1': 'first' });
+    assert.equal(isWaiting(), true);
+    swarm.setState(other, 'down');
+    assert.equal(isWaiting(), false);
+  });
+});

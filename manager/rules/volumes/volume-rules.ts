@@ -183,6 +183,15 @@ function requireSameView(view: StoreView, name: string, from: Node, to: Node): v
   );
 }
 
+/** Until all managers know the volumes of slots, a task would not leave with its volume. */
+function requireFollowingTasks(view: StoreView, { spec, nodeId }: Volume): void {
+  const isOfSlot = createTaskLookup(view)(spec.name)
+    .filter((task) => task.nodeId === nodeId && isUsingVolumes(task))
+    .flatMap((task) => taskVolumes(task))
+    .some(({ name, naming }) => name === spec.name && naming !== 'plain');
+  if (isOfSlot) requireAbility(view, 'volumesOfSlots', 'moving the volume of a replica');
+}
+
 /** Returns the volumes that must move together, because a task mounts several of them. */
 function volumesToMove(view: StoreView, first: Volume): readonly Volume[] {
   const found = new Map([[first.id, first]]);
@@ -229,6 +238,7 @@ export function moveVolumeRule(
   if (from.id === to.id) {
     throw failedPrecondition(`volume ${name} is already on ${nodeName(to)}`);
   }
+  requireFollowingTasks(view, volume);
   requireTransferSupport(from, name);
   requireTransferSupport(to, name);
   for (const each of volumes) requireSameView(view, each.spec.name, from, to);
@@ -400,7 +410,10 @@ export function listClusterVolumes(view: StoreView): readonly ClusterVolume[] {
       ...(nodeVolume && { nodeVolume }),
       ...(volume === undefined ? {} : { volume }),
       services: servicesOf(name).map(({ spec }) => spec.name),
-      ...(volume !== undefined && node !== undefined && twinNodeOf(view, volume) === node
+      ...(volume !== undefined &&
+      node !== undefined &&
+      twinNodeOf(view, volume) === node &&
+      hasJoinedAgain(view, volume)
         ? { hasRejoined: true }
         : {}),
       ...(lostBecause === undefined ? {} : { lostBecause }),
