@@ -21,10 +21,11 @@ export const RANKS = {
   unable: 0,
   impairedAndDrained: 1,
   impaired: 2,
-  drainedAndMissesPeers: 3,
-  missesPeers: 4,
-  drained: 5,
-  fit: 6,
+  rebooting: 3,
+  drainedAndMissesPeers: 4,
+  missesPeers: 5,
+  drained: 6,
+  fit: 7,
 } as const;
 
 export interface Candidate {
@@ -120,13 +121,14 @@ function judge(view: AddressView, address: SwarmAddress, node: Node, nowMs: numb
   const isDrained = isRebooted || node.spec.availability === 'drain';
   if (impairment !== undefined)
     return { node, rank: isDrained ? RANKS.impairedAndDrained : RANKS.impaired, reason: impairment };
+  if (isRebooted) return { node, rank: RANKS.rebooting, reason: 'it is being rebooted' };
   const missed = missedPeers(view, address, node);
   if (missed.length > 0) {
     const reason = `it does not reach ${shortList(missed.map(nodeName))} through the overlay`;
     return { node, rank: isDrained ? RANKS.drainedAndMissesPeers : RANKS.missesPeers, reason };
   }
   return isDrained
-    ? { node, rank: RANKS.drained, reason: isRebooted ? 'it is being rebooted' : 'it is drained' }
+    ? { node, rank: RANKS.drained, reason: 'it is drained' }
     : { node, rank: RANKS.fit, reason: '' };
 }
 

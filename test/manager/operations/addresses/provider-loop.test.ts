@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { withRebootMark } from '../../../../lib/cluster/reboot-mark.ts';
 import type { Node } from '../../../../lib/domain/objects.ts';
 import { startProviderLoop } from '../../../../manager/operations/addresses/provider-loop.ts';
 import type {
@@ -33,15 +34,17 @@ function edge(
   name: string,
   {
     webFault = '',
+    isRebooted = false,
     missed = [] as readonly string[],
     availability = 'active' as Node['spec']['availability'],
   } = {},
 ): Node {
   const { manager: _, description = assert.fail(), ...node } = SAMPLE;
   const addressReports = { items: [{ name, generation: 0, obstacle: '' }], webFault };
+  const spec = { role: 'worker', availability, labels: { edge: 'yes' } } as const;
   return {
     ...{ ...node, id, routerAddress: '' },
-    spec: { role: 'worker', availability, labels: { edge: 'yes' } },
+    spec: isRebooted ? withRebootMark(spec, false) : spec,
     description: {
       ...description,
       hostname: id,
@@ -112,6 +115,19 @@ describe('an address with a provider', () => {
     assert.equal(await after(10), 'c');
     await change('c', { webFault: 'it has no HAProxy' });
     assert.equal(await after(10), 'a');
+  });
+
+  it('goes to a node that is being rebooted only if no other one serves', async () => {
+    const { after, change } = await open();
+    await change('c', { isRebooted: true });
+    await change('a', { missed: ['b'] });
+    await change('b', { missed: ['a'] });
+    assert.equal(await after(10), 'a');
+    await change('b', { webFault: 'it has no HAProxy' });
+    await change('a', { webFault: 'it has no HAProxy' });
+    assert.equal(await after(10), 'c');
+    await change('b', { availability: 'drain' });
+    assert.equal(await after(10), 'b');
   });
 
   it('stays on a node that misses one which nobody reaches', async () => {
