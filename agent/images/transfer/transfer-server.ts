@@ -228,7 +228,7 @@ async function answer(state: ServerState, message: IncomingMessage, response: Se
     case 'reach':
       return sendReach(state, request.ports, message.socket, response);
     case 'session':
-      if (state.hasSession?.() !== true) throw new SkepError('UNAVAILABLE', 'this node has no session');
+      if (state.hasSession?.() !== true) throw new SkepError('NOT_FOUND', 'this node has no session');
       return void response.writeHead(200, { 'content-length': 0 }).end();
     case 'leave':
       state.slots = releaseSlot(state.slots, nodeId);
