@@ -1,4 +1,5 @@
 import type { Engine } from '../../agent/engine.ts';
+import { overlayDestination } from '../../agent/network/core/underlay.ts';
 import { sendAll } from '../../agent/network/kernel-port.ts';
 import { dumpMessage } from '../../agent/network/netlink/core/netlink-codec.ts';
 import { parseLinks } from '../../agent/network/netlink/core/netlink-parser.ts';
@@ -8,7 +9,11 @@ import { SkepError } from '../../lib/errors.ts';
 import type { TestedPort } from '../../lib/host-check/peer-check.ts';
 import { splitHostPort } from '../../lib/network/host-port.ts';
 import { OVERLAY_LINK } from '../../lib/network/link-names.ts';
-import { encryptionStageOf, innerAddress, sendsEncrypted } from '../../lib/network/node-encryption.ts';
+import {
+  type EncryptionStage,
+  encryptionStageOf,
+  sendsEncrypted,
+} from '../../lib/network/node-encryption.ts';
 import type { Clock } from '../../lib/seams.ts';
 import { runUntilExit } from '../../platform/run-program.ts';
 import { createSlots } from '../../platform/slots.ts';
@@ -45,8 +50,7 @@ interface PeerCheckContext {
   readonly transferPort: number;
   /** The size of the large test packet: the MTU of the overlay. */
   readonly largeBytes: number;
-  /** Whether this node sends through WireGuard. */
-  readonly isEncrypted: boolean;
+  readonly stage: EncryptionStage;
   readonly handshakes: readonly EncryptedPeerStatus[];
   readonly networkState: NetworkState;
 }
@@ -74,8 +78,8 @@ async function pingTasks(networkState: NetworkState, nodeId: string): Promise<bo
   return answers.includes(true) ? true : answers[0];
 }
 
-async function findPassingMtu({ largeBytes, isEncrypted }: PeerCheckContext, peer: PeerItem) {
-  const overheadBytes = OVERLAY_BYTES + (isEncrypted ? WIREGUARD_BYTES : 0);
+async function findPassingMtu({ largeBytes, stage }: PeerCheckContext, peer: PeerItem) {
+  const overheadBytes = OVERLAY_BYTES + (sendsEncrypted(stage) ? WIREGUARD_BYTES : 0);
   const smaller = USUAL_MTUS.filter((mtu) => mtu - overheadBytes < largeBytes);
   const answered = await Promise.all(smaller.map((mtu) => ping(peer.routerAddress, mtu - overheadBytes)));
   return smaller.find((_, place) => answered[place]);
@@ -112,14 +116,11 @@ async function tryManagerPorts({ state }: ActiveMember, peerId: string): Promise
 }
 
 /** Returns the ports of this node that a peer uses at the address from which it is asked. */
-function localPorts(
-  { active, transferPort, isEncrypted }: PeerCheckContext,
-  peerId: string,
-): readonly number[] {
+function localPorts({ active, transferPort, stage }: PeerCheckContext, peerId: string): readonly number[] {
   const { state } = active;
   const transfer = transferPort === 0 ? [] : [transferPort];
   // The ports of a manager are closed on its inner address.
-  if (state.role !== 'manager' || isEncrypted) return transfer;
+  if (state.role !== 'manager' || sendsEncrypted(stage)) return transfer;
   const { port } = splitHostPort(state.advertiseAddress, DEFAULT_API_PORT);
   const peerIsManager = state.managers.some(({ nodeId }) => nodeId === peerId);
   const raft = peerIsManager && state.storeAddress === '' ? [port + RAFT_PORT_OFFSET] : [];
@@ -127,9 +128,9 @@ function localPorts(
 }
 
 async function checkPeer(context: PeerCheckContext, peer: PeerItem, clock: Clock): Promise<PeerCheck> {
-  const { active, transferPort, isEncrypted } = context;
+  const { active, transferPort, stage } = context;
   const { id: nodeId, hostname } = peer;
-  const host = isEncrypted ? innerAddress(peer.routerAddress) : peer.dataPathAddress;
+  const host = overlayDestination(peer, stage);
   // A manager knows the transfer port that each node reported. A worker assumes that the peer uses its own port number.
   const reportedPort = active.manager?.replica.store.view().nodes.get(nodeId)?.description?.transferPort;
   const peerTransferPort = reportedPort ?? (transferPort || undefined);
@@ -189,7 +190,7 @@ async function checkEach(
     active,
     transferPort,
     largeBytes: overlay?.mtu ?? 0,
-    isEncrypted: sendsEncrypted(encryptionStageOf(encryptionStage)),
+    stage: encryptionStageOf(encryptionStage),
     handshakes: network.encryption()?.status()?.peers ?? [],
     networkState,
   };

@@ -13,11 +13,12 @@ import {
   type TransferServer,
   type TransferServerOptions,
 } from '../../agent/images/transfer/transfer-server.ts';
+import { overlayDestination } from '../../agent/network/core/underlay.ts';
 import type { Encryption } from '../../agent/network/encryption/encryption.ts';
 import { DEFAULT_API_PORT } from '../../lib/defaults.ts';
 import { describeError } from '../../lib/errors.ts';
 import { splitHostPort } from '../../lib/network/host-port.ts';
-import { encryptionStageOf, innerAddress, sendsEncrypted } from '../../lib/network/node-encryption.ts';
+import { encryptionStageOf } from '../../lib/network/node-encryption.ts';
 import type { Clock, Seams } from '../../lib/seams.ts';
 import { runPeriodically } from '../../lib/time/timing.ts';
 import { authenticatePeer } from '../../manager/ca/authenticate.ts';
@@ -115,10 +116,10 @@ function followSessionsOfPeers(
     const { peers } = engine.network.networkState();
     const own = peers.findIndex(({ id }) => id === state.nodeId);
     const asked = [...peers.slice(own + 1), ...peers.slice(0, own)].slice(0, MAX_ASKED_PEERS);
-    const isEncrypted = sendsEncrypted(encryptionStageOf(peers[own]?.encryptionStage));
-    const answers = asked.map(({ id: nodeId, hostname, routerAddress, dataPathAddress }) => {
-      const host = isEncrypted ? innerAddress(routerAddress) : dataPathAddress;
-      const address = `${host}:${transferPortOf(options, state)}`;
+    const stage = encryptionStageOf(peers[own]?.encryptionStage);
+    const answers = asked.map((peer) => {
+      const { id: nodeId, hostname } = peer;
+      const address = `${overlayDestination(peer, stage)}:${transferPortOf(options, state)}`;
       return client.hasSession({ nodeId, hostname, address }, AbortSignal.timeout(ASK_PEERS_PERIOD_MS));
     });
     return (await Promise.all(answers)).filter(Boolean).length > Math.max(1, asked.length / 2);

@@ -145,5 +145,10 @@ export function isAbsent({ status }: Node): boolean {
 
 /** Far above the time that a heartbeat travels. */
 export const MAX_CLOCK_OFFSET_MS = 30_000;
+
+/** Returns how far the node's clock is ahead of the leader's. */
+export function aheadMsOf({ clockOffset }: Node): number {
+  return clockOffset?.aheadMs ?? 0;
+}
 /** For each node. */
 export const MAX_SYMPTOMS = 200;

@@ -1,6 +1,6 @@
 // The problems of what runs but does not work: the failures that nodes count, and wrong clocks.
 
-import { isSilent, MAX_CLOCK_OFFSET_MS, nodeName } from '../../../../lib/cluster/nodes.ts';
+import { aheadMsOf, isSilent, MAX_CLOCK_OFFSET_MS, nodeName } from '../../../../lib/cluster/nodes.ts';
 import type { Node, Service, Symptom } from '../../../../lib/domain/objects.ts';
 import { groupBy, shortList } from '../../../../lib/lists.ts';
 import { maxReplicasOf } from '../../../../lib/services/autoscale.ts';
@@ -92,10 +92,6 @@ export function symptomConditions(view: StoreView, others: readonly Condition[])
       };
     }),
   );
-}
-
-function aheadMsOf({ clockOffset }: Node): number {
-  return clockOffset?.aheadMs ?? 0;
 }
 
 /** The majority has the right time, so that a leader with a wrong clock is the only problem. A tie goes to the leader. */

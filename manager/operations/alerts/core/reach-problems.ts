@@ -1,7 +1,7 @@
 // The problems of nodes that do not reach each other, and of tasks that do not answer.
 
 import { cutOffNodeIds, misses, needsOverlay } from '../../../../lib/cluster/cut-off.ts';
-import { isSilent, nodeName } from '../../../../lib/cluster/nodes.ts';
+import { aheadMsOf, isSilent, nodeName } from '../../../../lib/cluster/nodes.ts';
 import { nodeHas } from '../../../../lib/domain/abilities.ts';
 import type { Node } from '../../../../lib/domain/objects.ts';
 import { groupBy, shortList } from '../../../../lib/lists.ts';
@@ -21,7 +21,7 @@ interface BrokenLink {
 function reportsOf(node: Node, kind: 'nodes' | 'tasks') {
   return (isSilent(node) ? [] : (node.description?.unreached?.[kind] ?? [])).map(({ id, sinceMs }) => ({
     id,
-    sinceMs: Math.max(sinceMs - (node.clockOffset?.aheadMs ?? 0), node.reconnectedAtMs ?? 0),
+    sinceMs: Math.max(sinceMs - aheadMsOf(node), node.reconnectedAtMs ?? 0),
   }));
 }
 
@@ -98,7 +98,7 @@ function firewallConditions({ nodes }: StoreView): readonly Condition[] {
     const chain = node.description?.unreached?.firewall;
     if (chain === undefined || isSilent(node)) return [];
     const name = nodeName(node);
-    const sinceMs = chain.sinceMs - (node.clockOffset?.aheadMs ?? 0);
+    const sinceMs = chain.sinceMs - aheadMsOf(node);
     return {
       key: `firewall/${node.id}`,
       object: `node/${name}`,
