@@ -33,6 +33,7 @@ export interface CalledNode {
 /** The methods that leave a storage of backups as it is. Any other counts as a change. */
 const READS_STORAGE: ReadonlySet<string> = new Set(
   [
+    volumeCopiesMethods.checkRestore,
     volumeCopiesMethods.findBackups,
     volumeCopiesMethods.readKeyFiles,
     volumeCopiesMethods.readStoredFile,

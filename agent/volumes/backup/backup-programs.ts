@@ -116,6 +116,9 @@ export interface BackupPrograms {
     signal: AbortSignal,
     excluded: readonly string[],
   ): Promise<boolean>;
+  usedBytesOf(folder: string, signal: AbortSignal): Promise<number>;
+  /** Reports whether both folders are on one file system, which has no room for so many bytes. */
+  lacksRoom(folder: string, temporary: string, bytes: number): Promise<boolean>;
   syncVolume(folder: string): Promise<void>;
   /** Reports whether there is a regular file in the folder or below it. */
   hasFiles(folder: string, signal: AbortSignal): Promise<boolean>;

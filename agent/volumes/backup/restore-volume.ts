@@ -160,3 +160,31 @@ export async function restoreVolume(
     }),
   );
 }
+
+/** Files that look too large may still fit with their holes or shared blocks, so an attempt decides. */
+export async function checkRestore(
+  context: CopyContext,
+  { volume, storage, snapshot, backupId }: RestoreOrder,
+  { signal }: CopyCall,
+): Promise<CopyResult> {
+  const { volumes, programs } = context;
+  const folder = volumes.inspect(volume).mountpoint;
+  const check = async (bytes: number, attempt: (temporary: string) => Promise<void>): Promise<CopyResult> => {
+    await volumes.withTemporary(async (temporary) => {
+      if (await programs.lacksRoom(folder, temporary, bytes)) await attempt(temporary);
+    });
+    return {};
+  };
+  if (storage === undefined) {
+    return whileReading(context, snapshot, { reason: 'is being copied' }, async ({ mountpoint }) => {
+      const bytes = await programs.usedBytesOf(mountpoint, signal);
+      return check(bytes, (temporary) => programs.copyFolder(mountpoint, temporary, signal));
+    });
+  }
+  const current = currentVolumeIn(context, storage);
+  return withSnapshots(context, storage, signal, async (snapshots, repository) => {
+    const { chosen } = await chooseBackup(repository, snapshots, { storage, backupId, current });
+    const { totalBytes } = await repository.sizeOf(chosen.id);
+    return check(totalBytes, (temporary) => repository.restore(chosen.id, temporary, false));
+  });
+}

@@ -1,4 +1,4 @@
-import { mkdir, rm, writeFile } from 'node:fs/promises';
+import { mkdir, rm, stat, writeFile } from 'node:fs/promises';
 import { join, relative } from 'node:path';
 import { isWithin, literalPattern } from '../../../lib/backups/host-paths.ts';
 import { SkepError } from '../../../lib/errors.ts';
@@ -85,6 +85,11 @@ async function hasRoomForCopy(
   return 2 * (await usedBytesOf(folder, signal, excluded)) < (await diskSpaceOf(temporary)).freeBytes;
 }
 
+async function lacksRoom(folder: string, temporary: string, bytes: number): Promise<boolean> {
+  if ((await whyNoRoom(temporary, bytes)) === undefined) return false;
+  return (await stat(folder)).dev === (await stat(temporary)).dev;
+}
+
 async function contains(folder: string, path: string): Promise<boolean> {
   const [outer = folder, inner = path] = await realPaths([folder, path]);
   return isWithin(inner, outer);
@@ -121,6 +126,8 @@ export async function openSystemPrograms(
     contains,
     pathsBelow,
     hasRoomForCopy,
+    usedBytesOf,
+    lacksRoom,
     syncVolume,
     hasFiles,
     markChangedSince,

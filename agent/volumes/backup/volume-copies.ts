@@ -16,7 +16,7 @@ import { createMoments } from './moments.ts';
 import { pairKeysOfVolume } from './pair-keys.ts';
 import { createPauseLimits } from './pause-limits.ts';
 import { readStoredFile } from './read-stored-file.ts';
-import { restoreVolume } from './restore-volume.ts';
+import { checkRestore, restoreVolume } from './restore-volume.ts';
 import { type SavedImages, swarmCopies } from './swarm-copies.ts';
 import { openSystemPrograms } from './system-programs.ts';
 import { type ContainerCalls, createVolumeUsers } from './volume-users.ts';
@@ -88,6 +88,7 @@ export async function createVolumeCopies(options: VolumeCopiesOptions): Promise<
     writeKeyFiles: (storage, call) =>
       withProgress(context, call, ({ signal }) => programs.writeKeyFiles(storage, signal).then(() => ({}))),
     readStoredFile: (order, { signal }) => readStoredFile(context, order, signal),
+    checkRestore: (order, call) => withProgress(context, call, (run) => checkRestore(context, order, run)),
     restoreVolume: (order, call) => withProgress(context, call, (run) => restoreVolume(context, order, run)),
     copyVolume: (order, call) => withProgress(context, call, (run) => copyVolume(context, order, run)),
     findSnapshots: async ({ reference }) => ({ snapshots: snapshotsOf(context, reference) }),

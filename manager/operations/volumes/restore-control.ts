@@ -39,6 +39,7 @@ import type { Stopping } from './holds.ts';
 import { chooseNewest } from './newest-backup.ts';
 import { fromOwnOrSwarm, withStoredResult } from './reading-backups.ts';
 import { adoptAfterRestore, withNodeAccess } from './repository-keys.ts';
+import { requireBackup, requireRoom } from './restore-checks.ts';
 import { identifyFolder } from './volume-broker.ts';
 import type { VolumeControlOptions } from './volume-operations.ts';
 
@@ -152,7 +153,10 @@ async function* restore(
     });
   }
   if (!isGone && !stop) requireUnused(view, id);
-  if (serviceUsingVolume(view, id) !== undefined) await requireBackup(target, order);
+  if (serviceUsingVolume(view, id) !== undefined) {
+    await requireBackup(target, order);
+    if (!isGone) await requireRoom(target, order);
+  }
   if (volume?.spec.scope !== 'one-node')
     return yield* stop ? whileStopped(options, stopping, steps) : steps();
   requireReady(node);
@@ -186,18 +190,6 @@ function requireNewName(view: StoreView, name: string): void {
   if (volume === undefined || node === undefined || isOutOfReach(view, volume)) return;
   throw new SkepError('ALREADY_EXISTS', `there already is a volume ${name}, on ${nodeName(node)}`, {
     help: 'choose another name',
-  });
-}
-
-/** Throws if the storage lacks the backup, so that no service is stopped for nothing. */
-async function requireBackup(node: CalledNode, { storage, backupId }: RestoreOrder): Promise<void> {
-  if (storage === undefined) return;
-  for await (const { backups } of callNode(node, volumeCopiesMethods.findBackups, storage)) {
-    if (backups.some(({ id }) => id.startsWith(backupId))) return;
-  }
-  const wanted = backupId === '' ? 'backup' : `backup ${backupId}`;
-  throw new SkepError('NOT_FOUND', `there is no ${wanted} of volume ${storage.volume} in ${storage.to}`, {
-    help: `skep volume backup ls ${storage.volume} lists the backups`,
   });
 }
 

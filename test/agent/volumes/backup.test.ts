@@ -215,6 +215,25 @@ describe('backups of a volume', { skip }, () => {
     clearTimeout(release);
   });
 
+  it('tell whether a restore fits while the volume is in use', async (test) => {
+    const { place, store, copies, order, restore } = await nodeWithData(test);
+    await last(copies.makeBackup(order, LOCAL_CALL));
+    await store.hold(user('t1'), [wanted('data')], []);
+    await last(copies.checkRestore(restore, LOCAL_CALL));
+    const temporary = join(place.volumes, '.temporary');
+    execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=2m', 'skep-test', temporary]);
+    test.after(() => execFileSync('umount', ['--lazy', temporary]));
+    // The volume is still on another disk, which has room.
+    await last(copies.checkRestore(restore, LOCAL_CALL));
+    const { mountpoint } = store.inspect('data');
+    execFileSync('mount', ['--bind', temporary, mountpoint]);
+    test.after(() => execFileSync('umount', ['--lazy', mountpoint]));
+    await assert.rejects(
+      last(copies.checkRestore(restore, LOCAL_CALL)),
+      refusal('RESOURCE_EXHAUSTED', /no space left/),
+    );
+  });
+
   it('report a full disk, and leave no incomplete volume', async (test) => {
     const { place, store, copies, order, storage, restore } = await nodeWithData(test);
     const small = join(place.folder, 'small');

@@ -108,6 +108,8 @@ export function backupPrograms(world: World, machine: NodeMachine): BackupProgra
     writeKeyFiles: nothing,
     contains: async () => false,
     pathsBelow: async () => [],
+    usedBytesOf: async () => 0,
+    lacksRoom: async () => false,
     hasRoomForCopy: async () => true,
     syncVolume: nothing,
     hasFiles: async (folder) => contentAt(volumes, folder).rows.size > 0,
