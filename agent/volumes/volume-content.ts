@@ -216,6 +216,13 @@ export function volumeContent(table: VolumeTable) {
         await note(table, { ...record, backups: change(record.backups ?? NO_NOTES) });
         table.listeners.call(name, true);
       }),
+    /** Leaves the copy of a replicated volume as it is, because its mirror decides the identity. */
+    changeIdentity: (name: string) =>
+      serially(name, async () => {
+        const record = find(table, name);
+        if (record.mirrorCopyId === undefined)
+          await replaceRecord(table, name, { ...record, identity: table.newIdentity() });
+      }),
     /** Lets a volume count as created now, so that no older backup without a lineage counts as one of its own. */
     renew: (name: string) =>
       serially(name, () => replaceRecord(table, name, { ...find(table, name), createdAtMs: table.nowMs() })),

@@ -140,7 +140,7 @@ function receiveFolder(
 
 async function identifyVolume(
   { volumes, clock }: VolumeMovesOptions,
-  { name, empty, renews, accepts }: IdentifyVolumeRequest,
+  { name, empty, renews, accepts, changesIdentity }: IdentifyVolumeRequest,
 ): Promise<IdentifiedVolume> {
   const exists = volumes.list().some((volume) => volume.name === name);
   const former = empty && exists ? nameAside(name, 'former', clock) : '';
@@ -154,6 +154,7 @@ async function identifyVolume(
   }
   if (!empty && (renews === true || accepts === true)) await volumes.accept(name);
   if (renews === true) await volumes.renew(name);
+  if (changesIdentity === true) await volumes.changeIdentity(name);
   return { identity: (await volumes.identify(name)).identity, former };
 }
 

@@ -18,10 +18,12 @@ import {
   isOnOwnDisk,
   isOnStorage,
   newVolume,
+  nodeBehindDoubt,
   oneNodeVolumes,
   twinNodeOf,
   whyLost,
   withFolder,
+  withoutDoubt,
 } from '../rules/volumes/volume-places.ts';
 import { withDataOf } from '../rules/volumes/volume-rules.ts';
 import {
@@ -53,6 +55,10 @@ export const decideVolumes: Decide = (view, { nowMs }, focus) => {
   const [servicesOf, tasksOf] = [createMountLookup(view), createTaskLookup(view)];
   for (const volume of view.volumes.values()) {
     if (isFull(pass)) break;
+    if (volume.knownIdentities?.length && nodeBehindDoubt(view, volume) === undefined) {
+      put(pass, withoutDoubt(volume));
+      continue;
+    }
     if (volume.spec.scope !== 'one-node' || volume.move !== undefined || volume.mirror !== undefined)
       continue;
     const twin =

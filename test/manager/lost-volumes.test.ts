@@ -3,6 +3,7 @@ import { describe, it } from 'node:test';
 import type { Node, ServiceSpec } from '../../lib/domain/objects.ts';
 import { mayMount } from '../../lib/services/volume-mounts.ts';
 import { planUpgrade } from '../../lib/upgrade/upgrade-plan.ts';
+import { changesForOnlyManager } from '../../manager/backup/core/only-manager.ts';
 import { beginSwitch, moveDelayOf } from '../../manager/operations/volumes/core/move-step.ts';
 import { startHolds } from '../../manager/operations/volumes/holds.ts';
 import { withWaitingReason } from '../../manager/rules/services/dependency-rules.ts';
@@ -117,6 +118,42 @@ describe('the identity of a volume', () => {
     swarm.setState('h3', 'down');
     swarm.setState('h2', 'down');
     assert.throws(() => removeNode(swarm, 'h2', false), /only copy of volume data/);
+  });
+});
+
+describe('a volume after the managers continued from an old state', () => {
+  function rescued(): Swarm {
+    const swarm = withDatabase();
+    report(swarm, worker('h3', { data: 'abandoned' }));
+    const endpoints = { address: 'h1:2377', raftAddress: 'h1:2378' };
+    swarm.plane.apply(
+      changesForOnlyManager(swarm.plane.view, { nodeId: 'h1', endpoints, certificateExpiresAtMs: 0 }),
+    );
+    report(swarm, host('h1'));
+    report(swarm, worker('h2', { data: 'first' }));
+    assert.match(claim(swarm, 'h2', 'first') ?? '', /h3 may have newer data/);
+    return swarm;
+  }
+
+  it('waits for a choice if another node got it since', () => {
+    const swarm = rescued();
+    report(swarm, worker('h3', { data: 'restored' }));
+    assert.match(claim(swarm, 'h2', 'first') ?? '', /h3 may have newer data/);
+    assert.match(reasons(swarm), /skep volume adopt data --node h3/);
+  });
+
+  it('continues beside folders that the state knows, and then ignores new ones', () => {
+    const swarm = rescued();
+    for (const data of ['abandoned', 'later']) {
+      report(swarm, worker('h3', { data }));
+      assert.equal(claim(swarm, 'h2', 'first'), undefined);
+    }
+  });
+
+  it('does not wait for a node that is down', () => {
+    const swarm = rescued();
+    swarm.setState('h3', 'down');
+    assert.equal(claim(swarm, 'h2', 'first'), undefined);
   });
 });
 

@@ -3,6 +3,7 @@ import type { Change, ManagerStatus, Node, StoreObject } from '../../../lib/doma
 import { SkepError } from '../../../lib/errors.ts';
 import { highestRaftId } from '../../../lib/identifiers.ts';
 import type { ManagerEndpoints } from '../../../proto/messages.ts';
+import { withDoubt } from '../../rules/volumes/volume-places.ts';
 import type { StoreView } from '../../store/store.ts';
 
 const RESTORED_MESSAGE = 'restored; not connected yet';
@@ -55,6 +56,10 @@ function objectsForOnlyManager(
       volume.mirror ? { ...volume, mirror: { ...volume.mirror, reports: [], isUnconfirmed: true } } : [],
     ),
     ...others.filter((node) => !isManager(node)).map(asWorker),
+    ...[...view.volumes.values()].flatMap((volume) => {
+      const doubted = withDoubt(view, volume);
+      return doubted === volume ? [] : doubted;
+    }),
   ];
 }
 

@@ -25,6 +25,7 @@ import { readerOf, storageOf } from '../../rules/volumes/backup-access.ts';
 import { volumeOn } from '../../rules/volumes/node-volumes.ts';
 import { outdatedFolders } from '../../rules/volumes/outdated-folders.ts';
 import {
+  isAbandonedFolder,
   isOutOfReach,
   type NewFolder,
   replaceFolderRule,
@@ -113,7 +114,8 @@ async function useFolder(
   const { store, leading, log } = options;
   const { name } = folder;
   const nodeId = node.id;
-  const request = { name, empty, renews: !folder.isSameData };
+  const changesIdentity = isAbandonedFolder(store.view(), node, name);
+  const request = { name, empty, renews: !folder.isSameData, changesIdentity };
   const { identity, former = '' } = !nodeHas(node, 'volumeIdentities')
     ? {}
     : await identifyFolder(options, { ...leading(), nodeId, signal }, request);

@@ -25,7 +25,17 @@ import { findNode } from '../find.ts';
 import { isMirrored, isServed, mirrorWait } from '../mirrors/mirror-state.ts';
 import type { Outcome } from '../rule.ts';
 import { nodeVolumeOf, nodeVolumesNamed, volumeLabel, volumeOn } from './node-volumes.ts';
-import { holdersOf, newVolume, oneNodeVolumes, waysOut, whyLost, withFolder } from './volume-places.ts';
+import {
+  holdersOf,
+  identityOn,
+  newVolume,
+  nodeBehindDoubt,
+  oneNodeVolumes,
+  waysOut,
+  whyLost,
+  withFolder,
+  withoutDoubt,
+} from './volume-places.ts';
 import { missingNodeVolumes } from './volume-tracking.ts';
 import { createMountLookup, tasksMounting, usersOn, volumesOfTask } from './volume-users.ts';
 
@@ -46,6 +56,8 @@ function claimRefusal(view: StoreView, volume: Volume, nodeId: string, identity:
     const node = view.nodes.get(volume.nodeId);
     return `volume ${id} is on ${node === undefined ? 'a node that was removed' : nodeName(node)}`;
   }
+  const other = nodeBehindDoubt(view, volume);
+  if (other !== undefined) return `waiting, because ${nodeName(other)} may have newer data of volume ${id}`;
   if (volume.identity === undefined || volume.identity === identity) return undefined;
   return `volume ${id} is lost, because the folder with its name is another volume: ${waysOut(view, volume)}`;
 }
@@ -219,6 +231,12 @@ export function isOutOfReach(view: StoreView, volume: Volume): boolean {
   return whyLost(view, volume) !== undefined || view.nodes.get(volume.nodeId)?.status.state === 'down';
 }
 
+/** Reports whether a service has used the node's folder, but no record names it any more. */
+export function isAbandonedFolder({ volumes }: StoreView, node: Node, name: string): boolean {
+  const identity = identityOn(node, name);
+  return identity !== undefined && ![...volumes.values()].some((volume) => volume.identity === identity);
+}
+
 /** Another folder that becomes the data of a volume. */
 export interface NewFolder {
   readonly name: string;
@@ -257,5 +275,7 @@ export function replaceFolderRule(view: StoreView, folder: NewFolder): readonly 
     });
   }
   const { lineage: _, ...withoutLineage } = volume;
-  return [{ kind: 'put', object: withFolder(isSameData ? volume : withoutLineage, nodeId, identity) }];
+  return [
+    { kind: 'put', object: withFolder(withoutDoubt(isSameData ? volume : withoutLineage), nodeId, identity) },
+  ];
 }

@@ -138,6 +138,41 @@ export function absenceOn({ description }: Node, name: string): string | undefin
   return description?.volumeDetails?.absent?.find((volume) => volume.name === name)?.reason;
 }
 
+/** Marks a record from a state that may be old. Replicated volumes and moves ask their nodes anyway. */
+export function withDoubt({ nodes }: Nodes, volume: Volume): Volume {
+  const { id, identity, isOfNode, move, mirror } = volume;
+  if (identity === undefined || isOfNode || move || mirror || isInDoubt(volume)) return volume;
+  const reported = [...nodes.values()].flatMap((node) => identityOn(node, id) ?? []);
+  return { ...volume, knownIdentities: [...new Set([identity, ...reported])] };
+}
+
+export function withoutDoubt({ knownIdentities: _, ...volume }: Volume): Volume {
+  return volume;
+}
+
+/** The doubt ends with the folder that it was about. */
+function isInDoubt({ identity, knownIdentities = [] }: Volume): boolean {
+  return identity !== undefined && knownIdentities.includes(identity);
+}
+
+/** Returns a node whose folder became the volume of a service after the state that the record is from. */
+function nodeWithNewerFolder(view: Nodes, volume: Volume): Node | undefined {
+  if (!isInDoubt(volume) || volume.move || volume.mirror) return undefined;
+  return holdersOf(view, volume.id).find((node) => {
+    const identity = identityOn(node, volume.id);
+    return node.id !== volume.nodeId && identity !== undefined && !volume.knownIdentities?.includes(identity);
+  });
+}
+
+/** Returns a node that has a newer folder than the record names, or has yet to tell. */
+export function nodeBehindDoubt(view: Nodes, volume: Volume): Node | undefined {
+  if (!isInDoubt(volume)) return undefined;
+  return (
+    nodeWithNewerFolder(view, volume) ??
+    [...view.nodes.values()].find(({ status }) => status.state === 'unknown')
+  );
+}
+
 function whyCopiesLost({ nodes }: Nodes, mirror: Mirror): string | undefined {
   const isThere = (copy: MirrorCopy) => nodes.has(copy.nodeId) && lastReportOf(mirror, copy)?.fileBytes !== 0;
   const isKept = mirror.plan.stage === 'removing' || copiesOf(mirror.plan).some(isThere);
@@ -153,6 +188,9 @@ export function whyLost({ nodes }: Nodes, volume: Volume): string | undefined {
     return whyCopiesLost({ nodes }, volume.mirror);
   const node = nodes.get(nodeId);
   if (node === undefined) return `its node ${removedNodeName} was removed`;
+  const newer = nodeWithNewerFolder({ nodes }, volume);
+  if (newer !== undefined && identityOn(node, name) === identity)
+    return `${nodeName(newer)} has a folder for it that is newer than the state of the managers`;
   const absence = absenceOn(node, name);
   if (absence !== undefined) return `on ${nodeName(node)}, ${absence}`;
   const { volumes = [], volumeDetails } = node.description ?? {};
@@ -173,6 +211,9 @@ function waysOutOnNode({ nodes }: Nodes, { spec: { name }, nodeId }: Volume): st
 export function waysOut(view: Nodes & Backups, volume: Volume): string {
   if (volume.isOfNode === true) return waysOutOnNode(view, volume);
   const { id, nodeId } = volume;
+  const newer = nodeWithNewerFolder(view, volume);
+  if (newer !== undefined)
+    return `continue with skep volume adopt ${id} --node ${nodeName(newer)}, or name the node of the earlier folder`;
   const hasFolder = holdersOf(view, id).some((node) => node.id !== nodeId || node.status.state === 'ready');
   const hasBackup =
     [...view.backups.values()].some(({ spec }) => spec.volume === id) ||

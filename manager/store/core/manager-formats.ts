@@ -187,7 +187,7 @@ const FIFTH_FIELDS: FieldPaths = {
   // Not `admission`, which only exists after `limitedStacks`. Without it, no task of those stacks would start.
   task: [['status', 'container', 'wasNodeFull'], ['unprovenImages']],
   // Not those of replicated volumes, which earlier managers prevent. Without them, a volume would have one copy.
-  volume: [['bindsSlots'], ['keptFor']],
+  volume: [['bindsSlots'], ['keptFor'], ['knownIdentities']],
   secret: [['restoredId'], ['isHeld']],
   config: [['restoredId'], ['isHeld']],
   alert: [['cover']],
