@@ -267,6 +267,7 @@ async function visitAll(trial: Trial, command: Command, warnings: string): Promi
   trial.ofMoves = isMoving ? (announced.match(/(?:will not move|when the move).*/g) ?? []).join('\n') : '';
   const state = ingressStateOf({ sequence: '', tasks: new Map(), network: networkItems(swarm.store.view()) });
   if (isSameData(state, trial.applied)) return [];
+  const earlier = trial.applied;
   trial.applied = state;
   const faults = [...(await host.apply(state))];
   for (const address of ADDRESSES) {
@@ -290,7 +291,12 @@ async function visitAll(trial: Trial, command: Command, warnings: string): Promi
     }
     if (owner?.route.isClosed) tally.closed++;
     if (address.scheme === 'https') faults.push(...(await visitAsGuest(trial, command, address, owner?.id)));
-    if ((status === 401 || status === 403) && owner !== undefined) guarded.set(address, owner);
+    // While a version starts, its new addresses have the guards of the previous one, which nobody has asked for.
+    const isBorrowed =
+      before === undefined &&
+      (earlier && ownerOf(earlier, address))?.id !== owner?.id &&
+      swarm.store.view().services.get(owner?.id ?? '')?.unproven === 'spec';
+    if ((status === 401 || status === 403) && owner !== undefined && !isBorrowed) guarded.set(address, owner);
     else if (status === 200 || owner === undefined || hasMoved || isRequested) guarded.delete(address);
   }
   return faults;
