@@ -23,7 +23,9 @@ function desiredRole(active: ActiveMember): NodeRole {
 }
 
 function hasDesiredRole(active: ActiveMember): boolean {
-  return (desiredRole(active) === 'manager') === (active.manager !== null);
+  if (desiredRole(active) === 'manager') return active.manager !== null;
+  // A manager that does not run still has its certificate, keys and data.
+  return active.manager === null && active.state.role === 'worker';
 }
 
 /** Reports whether the node may have been demoted and promoted again without noticing. */
