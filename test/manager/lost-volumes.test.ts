@@ -150,6 +150,14 @@ describe('a volume after the managers continued from an old state', () => {
     }
   });
 
+  it('waits for a node that is only late for the new leader', () => {
+    const swarm = rescued();
+    const late = worker('h3', { data: 'abandoned' });
+    report(swarm, { ...late, status: { ...late.status, state: 'disconnected' } });
+    report(swarm, worker('h3', { data: 'restored' }));
+    assert.match(claim(swarm, 'h2', 'first') ?? '', /h3 may have newer data/);
+  });
+
   it('does not wait for a node that is down', () => {
     const swarm = rescued();
     swarm.setState('h3', 'down');

@@ -1,5 +1,5 @@
 import { newLineage } from '../../../lib/backups/retention.ts';
-import { nodeName } from '../../../lib/cluster/nodes.ts';
+import { isSilent, nodeName } from '../../../lib/cluster/nodes.ts';
 import { MAX_REPORTED_VOLUMES } from '../../../lib/defaults.ts';
 import type {
   Mirror,
@@ -169,7 +169,7 @@ export function nodeBehindDoubt(view: Nodes, volume: Volume): Node | undefined {
   if (!isInDoubt(volume)) return undefined;
   return (
     nodeWithNewerFolder(view, volume) ??
-    [...view.nodes.values()].find(({ status }) => status.state === 'unknown')
+    [...view.nodes.values()].find((node) => node.status.state !== 'ready' && !isSilent(node))
   );
 }
 
