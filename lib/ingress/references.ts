@@ -286,7 +286,10 @@ export function createContexts(
         if (provider !== '') return ofSwarm(name);
         const { key, bound, scope } = placeOf('middleware', name, definition);
         const found = scope.middleware(name);
-        if (found !== undefined) onFound?.(foundIn(key, scope.definers('middlewares', name)));
+        const definers = scope.definers('middlewares', name);
+        // The swarm's copy may be out of date, so it only stands in for the lenders until they return.
+        const awaited = definers.length === 0 && bound !== undefined ? { lenders: bound.lenders } : {};
+        if (found !== undefined) onFound?.({ ...foundIn(key, definers), ...awaited });
         else if (bound !== undefined && !mayBeRedirect(name)) throw lostName(bound);
         return found;
       },

@@ -81,7 +81,8 @@ export function withBoundNames(view: StoreView, changes: readonly Change[]): rea
     const known = namesOf(service, before, after);
     const names = known.map((name) => {
       const [had, has] = [isOwn(findName(before, name)), isOwn(findName(after, name))];
-      if (has && !had) return asOwn(name);
+      const staysOwn = () => isOwn(findName(findAfter(withNames(service, known)), name));
+      if (has && !had && (isOwn(name) || staysOwn())) return asOwn(name);
       return had && !has && returning.includes(name.stack) ? asFormerly(name) : name;
     });
     const object = withNames(service, names);

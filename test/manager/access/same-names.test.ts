@@ -276,3 +276,21 @@ describe('the store of a call', () => {
       await storeOfCall({ ...store, update }, callBy(caller)).update(() => changes);
   });
 });
+
+describe("the swarm's copy of a middleware of a shared stack", () => {
+  for (const isEarlier of [false, true]) {
+    it(`only stands in until that returns${isEarlier ? ', for a site of an earlier release' : ''}`, async () => {
+      const { admin, deploy, routeOf, asOfEarlierRelease } = await openSwarm('admin');
+      const shared = { other: labelled(header('of-two')) };
+      await deploy('two', shared);
+      await deploy('one', { site: guarded('one') });
+      await admin('ingress middleware add m headers.customrequestheaders.X-Stack=of-swarm');
+      if (isEarlier) await asOfEarlierRelease();
+      await admin('service rm two_other');
+      await deploy('one', { site: guarded('one') });
+      assert.match(JSON.stringify(routeOf('one').steps), /of-swarm/);
+      await deploy('two', shared);
+      assert.match(JSON.stringify(routeOf('one').steps), /of-two/);
+    });
+  }
+});
