@@ -10,7 +10,10 @@ import { ingressOf } from './ingress.ts';
 import { middlewaresOf, type Options, referenceOf, traefikLabelsOf } from './traefik-labels.ts';
 import { mayBeRedirect, type RouterContext } from './traefik-routers.ts';
 
-export type WebService = Pick<Service, 'id' | 'createdAtMs' | 'spec' | 'leavesAtMs' | 'boundNames'>;
+export type WebService = Pick<
+  Service,
+  'id' | 'createdAtMs' | 'spec' | 'prunedUntilMs' | 'leavesAtMs' | 'boundNames'
+>;
 
 interface Definition {
   readonly service: WebService;
@@ -46,13 +49,29 @@ function valuesOf({ options }: Definition): Readonly<Record<string, string>> {
   return Object.fromEntries([...options].map(([option, { value }]) => [option, value]));
 }
 
+/** A renamed login service runs beside its successor. It checks the logins until that is ready, and then leaves. */
+function isOnDuty(service: WebService, namesakes: readonly WebService[]): boolean {
+  const rankOf = ({ prunedUntilMs, leavesAtMs }: WebService) =>
+    leavesAtMs !== undefined ? -1 : Number(prunedUntilMs !== undefined);
+  return !namesakes.some(
+    (other) => rankOf(other) > rankOf(service) && stackKeyOf(other) === stackKeyOf(service),
+  );
+}
+
+/** Only logins take turns: an earlier list of users or addresses would admit those who were removed. */
+function definitionsOnDuty(definitions: readonly Definition[]): readonly Definition[] {
+  if (!definitions.every(({ options }) => options.has('forwardauth.address'))) return definitions;
+  const services = definitions.map(({ service }) => service);
+  return definitions.filter(({ service }) => isOnDuty(service, services));
+}
+
 /** Like Traefik, this uses none of several different definitions: one of them may protect less. */
 function middlewareIn(
   definitions: readonly Definition[],
   name: string,
   ofSwarm: Options | undefined,
 ): Options | undefined {
-  const [first, ...others] = definitions.filter(isEnabled);
+  const [first, ...others] = definitionsOnDuty(definitions.filter(isEnabled));
   if (first === undefined) {
     if (ofSwarm !== undefined || definitions.length === 0) return ofSwarm;
     throw invalidArgument(
@@ -93,7 +112,8 @@ function servicesNamed(
     aliased.filter((service) => stack !== undefined && stackKeyOf(service) === stackKeyOf(writer)),
     aliased,
   ];
-  return choices.find(({ length }) => length > 0) ?? [];
+  const found = choices.find(({ length }) => length > 0) ?? [];
+  return found.filter((service) => isOnDuty(service, found));
 }
 
 type LoginService = Pick<LoginStep, 'serviceId' | 'target' | 'sleeps'>;

@@ -238,6 +238,7 @@ function isSameService(left: WebService, right: WebService | undefined): boolean
     left.id === right?.id &&
     left.spec === right.spec &&
     left.createdAtMs === right.createdAtMs &&
+    left.prunedUntilMs === right.prunedUntilMs &&
     left.leavesAtMs === right.leavesAtMs &&
     left.boundNames === right.boundNames
   );

@@ -129,7 +129,15 @@ const lastResults = new WeakMap<
 /** Compares all that a {@link TableOf} may read. Most writes, such as the progress of an update, change none of it. */
 function hasSameRoutes(one: Service, other: Service | undefined): boolean {
   if (one === other) return true;
-  const fields = ['id', 'createdAtMs', 'leavesAtMs', 'spec', 'previousSpec', 'inheritedSites'] as const;
+  const fields = [
+    'id',
+    'createdAtMs',
+    'prunedUntilMs',
+    'leavesAtMs',
+    'spec',
+    'previousSpec',
+    'inheritedSites',
+  ] as const;
   return (
     other !== undefined &&
     fields.every((field) => isSameData(one[field], other[field])) &&

@@ -73,6 +73,7 @@ function mayAffectPaths(view: StoreView, change: Change): boolean {
   if (before === undefined || !isWebService(before.spec))
     return mayRelease || (traefikLabelsOf(object.spec.labels)?.middlewares.size ?? 0) > 0;
   const factsOf = (service: Service) => [
+    service.prunedUntilMs !== undefined,
     service.leavesAtMs,
     webSettingsOf(service.spec),
     service.spec.task.networks,
