@@ -139,12 +139,22 @@ function hasOwner({ services, stacks }: StoreView, history: readonly Deploy[]): 
 }
 
 /** A later deploy of the whole stack says what is to be there, so this one no longer removes or takes back anything. */
-function isOvertaken({ view, deploy }: DeployPass): boolean {
+function isOvertaken({ view, deploy }: DeployPass, counts = (_later: Deploy) => true): boolean {
   const isRemoved = [...view.stacks.values()].some(({ name, removing }) => name === deploy.stack && removing);
   return (
     isRemoved ||
-    historyAround(view, deploy).some(({ number, scope }) => number > deploy.number && scope === 'stack')
+    historyAround(view, deploy).some(
+      (one) => one.number > deploy.number && one.scope === 'stack' && counts(one),
+    )
   );
+}
+
+/** Reports whether the later deploy is about another part of the stack, and so does not watch this one's services. */
+function isSeparate({ parts }: Deploy, later: Deploy): boolean {
+  if (awaitedParts(later).length === 0) return false;
+  if (parts.some(({ change }) => change === 'removed' || change === 'pruned')) return false;
+  const ids = new Set(later.parts.map(({ id }) => id));
+  return !parts.some(({ id, kind, change }) => ids.has(id) && (kind === 'service' || change !== 'unchanged'));
 }
 
 function advance(scope: DeployPass): void {
@@ -406,7 +416,8 @@ function end(scope: DeployPass, result: Pick<Deploy, 'state'> & Partial<Deploy>)
   // Users may have built on a success, so a failure after it takes back only the last change, and only on request.
   const stays =
     hasEnded(deploy) && (!deploy.rollbackOnFailure || historyAround(view, deploy).at(-1)?.id !== deploy.id);
-  if (ended.state === 'succeeded' || stays || isOvertaken(scope)) put(pass, ended);
+  const takesOver = (later: Deploy) => !deploy.rollbackOnFailure || !isSeparate(deploy, later);
+  if (ended.state === 'succeeded' || stays || isOvertaken(scope, takesOver)) put(pass, ended);
   // A rollback may fill a log entry by itself.
   else if (pass.budget.changes.length > 0) pass.unfinished.push(deploy.id);
   else {

@@ -117,3 +117,18 @@ it('an automatic rollback names a service that keeps a later update', async () =
   assert.equal(app.service('web').spec.task.container.image, 'web:3');
   assert.match(app.view.deploys.get(id)?.warnings.join() ?? '', /app_web is not rolled back/);
 });
+
+it('a deploy is taken back although another part of the stack was deployed meanwhile', async () => {
+  const app = openApplication();
+  await app.deploy({ services: { web } });
+  await app.deploy({ services: { api: { image: 'api:1' } } });
+  await app.deployBriefly(
+    { services: { web: { image: 'web:slow', 'x-before-deploy': 'migrate' } } },
+    { rollbackOnFailure: { timeoutMs: 100_000 } },
+  );
+  const { id } = await app.deploy({ services: { api: { image: 'api:2' } } });
+  app.wait();
+  assert.equal(app.stateOf(id), 'succeeded');
+  assert.equal(app.service('web').spec.task.container.image, 'web:1');
+  assert.deepEqual(app.running(), ['api:2', 'web:1']);
+});
