@@ -10,7 +10,7 @@ import { createPlacementCheck, mayRunOn } from '../placement/placement-check.ts'
 import { FINISHED_LABEL } from '../text/labels.ts';
 import { findOneNamed, isSameName } from '../text/same-name.ts';
 import { isJob, isPerNode, wantsNoTasks } from './service-mode.ts';
-import { hasJustReturned, isCleared, versionKey } from './version-history.ts';
+import { hasJustReturned, hasVersionRun, isCleared, versionKey } from './version-history.ts';
 
 /** Finds services by name, without regard to case. */
 export interface ServicesByName {
@@ -98,6 +98,8 @@ export function unmetDependency(
     const { service: name, condition } = dependency;
     const service = serviceNamed(view, name);
     if (hasItsRuns && runs.includes(dependency) && !isNewNode(view, service, nodeId)) continue;
+    // A service that was removed may never return.
+    if (service === undefined && hasVersionRun(view.tasksOfService(dependent.id), spec)) continue;
     const lack =
       service === undefined ? 'the service does not exist yet' : lackOf(view, service, condition, key);
     if (lack !== undefined) return `waits until ${name} ${CONDITION_TEXTS[condition]}: ${lack}`;

@@ -123,7 +123,10 @@ function tasksOfRun({ spec, specVersion }: Service, tasks: readonly Task[]): rea
 
 /** Reports whether a version no longer awaits jobs, because they have run for it. */
 export function isCleared(service: Service, tasks: readonly Task[], version: TaskSpec): boolean {
-  if (knownVersion(service, version)?.isCleared === true) return true;
+  return knownVersion(service, version)?.isCleared === true || hasVersionRun(tasks, version);
+}
+
+export function hasVersionRun(tasks: readonly Task[], version: TaskSpec): boolean {
   return tasks.some(
     ({ spec, runningSinceMs }) => runningSinceMs !== undefined && versionKey(spec) === versionKey(version),
   );

@@ -148,6 +148,7 @@ describe('a service with a dependency', () => {
     const web = dependent('started');
     const store = modelStore([
       web,
+      service({ id: 'db' }),
       node('n1'),
       node('n2', { availability: 'drain' }),
       task('w1', web, { nodeId: 'n2' }),
@@ -156,9 +157,7 @@ describe('a service with a dependency', () => {
     run(store, 'web', 'READY');
     settle(store);
     assert.deepEqual(desired(store), ['RUNNING', 'READY']);
-    const db = service({ id: 'db' });
-    setObject(store, db);
-    setObject(store, task('d1', db));
+    run(store, 'db', 'RUNNING');
     settle(store);
     assert.deepEqual(desired(store), ['SHUTDOWN', 'READY']);
   });

@@ -64,6 +64,8 @@ export function createRunMemory(): RunMemory {
       const own = task.specVersion === service.specVersion ? spec : previousSpec;
       const items = (spec.dependsOn?.items ?? []).filter(({ service: name, condition }) => {
         if (!own.dependsOn?.items.some((one) => one.service === name)) return false;
+        const exists = [...moment.services.values()].some((one) => one.spec.name === name);
+        if (!exists && started.has(version)) return false;
         const isRun =
           condition === 'completed' ||
           [...moment.services.values()].some((one) => one.spec.name === name && isJob(one.spec.mode));

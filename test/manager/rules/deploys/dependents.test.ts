@@ -70,3 +70,15 @@ it('such a version also starts if its rollback has ended before the next migrati
   app.endTask('migrate', 'FAILED');
   assert.deepEqual(app.running(), ['api:slow']);
 });
+
+it('a service restarts after the one that it depends on was removed', async () => {
+  const app = openApplication();
+  await app.deploy({
+    services: { web: { image: 'web:1', depends_on: ['cache'] }, cache: { image: 'cache:1' } },
+  });
+  const { id } = app.service('cache');
+  app.ask(() => ({ changes: [{ kind: 'remove', objectKind: 'service', id }], result: undefined }));
+  app.endTask('web', 'FAILED');
+  app.wait();
+  assert.deepEqual(app.running(), ['web:1']);
+});
