@@ -118,6 +118,20 @@ describe('a stack with images to build', { skip }, () => {
     assert.equal(await requireSkep(cluster, 'h1', 'exec', 'my-app.1', 'cat', '/note'), 'two');
   });
 
+  it('gives a build to the services that only name its image', async () => {
+    const shared = join(cluster.folder, 'shared.yml');
+    const run = (...words: string[]) => requireSkep(cluster, 'h1', 'stack', ...words, '-c', shared, 'app');
+    const imageOf = async (name: string) => (await serviceOf(cluster, name)).spec.task.container.imageId;
+    for (const version of [1, 2]) {
+      const worker = { image: 'app', deploy: { replicas: 0 } };
+      const web = { ...worker, build: { dockerfile_inline: `FROM hello-web:1\nENV VERSION=${version}` } };
+      await writeFile(shared, JSON.stringify({ services: { web, worker } }));
+      await run('deploy', '--resolve-image', 'changed');
+      assert.equal(await imageOf('app_worker'), await imageOf('app_web'));
+    }
+    assert.equal(await run('diff'), 'No changes.\n');
+  });
+
   it('keeps the newest build through a manager that has copies of earlier ones', async () => {
     await requireSkep(cluster, 'h1', 'node', 'promote', 'h2');
     await eventually('h2 is a manager', async () => (await skep(cluster, 'h2', 'node', 'ls')).stderr);

@@ -1,7 +1,11 @@
 import { stat } from 'node:fs/promises';
 import type { ContainerSpec } from '../../../lib/domain/container-spec.ts';
 import { ignoreNotFound, SkepError } from '../../../lib/errors.ts';
-import { formatReference, parseReference } from '../../../lib/images/image-reference.ts';
+import {
+  formatReference,
+  parseReference,
+  parseReferenceOrNull,
+} from '../../../lib/images/image-reference.ts';
 import { lastNamed } from '../../../lib/images/last-named.ts';
 import { mapContainers } from '../../../lib/services/sidecars.ts';
 import { pause, systemClock } from '../../../platform/system-clock.ts';
@@ -184,6 +188,29 @@ export function withImages(stack: DesiredStack, images: ReadonlyMap<string, stri
   return { ...stack, services };
 }
 
+function fullName(image: string): string {
+  const reference = parseReferenceOrNull(image);
+  return reference === null ? image : formatReference(reference);
+}
+
+/** Pins the containers that only name an image of these builds, such as a worker with the image of its web server. */
+function withSharedImages(stack: DesiredStack, images: ReadonlyMap<string, string>): DesiredStack {
+  const byName = new Map<string, string>();
+  for (const { service, references } of stack.builds) {
+    const id = images.get(`${stack.name}_${service}`);
+    if (id !== undefined) for (const reference of references) byName.set(fullName(reference), id);
+  }
+  const pin = (container: ContainerSpec) =>
+    container.imagePolicy === undefined
+      ? withImage(container, byName.get(fullName(container.image)))
+      : container;
+  const services = stack.services.map((service) => ({
+    ...service,
+    spec: { ...service.spec, task: mapContainers(service.spec.task, pin) },
+  }));
+  return { ...stack, services };
+}
+
 export async function localImageId(context: Context, reference: string): Promise<string | undefined> {
   const image = await context.local().inspectImage({ reference }).catch(ignoreNotFound);
   return image?.id;
@@ -262,7 +289,7 @@ export async function withBuiltImages(
     images = new Map([...built].map(([service, id]) => [`${stack.name}_${service}`, id]));
   }
   await awaitReported(context, [...images.values()]);
-  return withImages(stack, images);
+  return withImages(withSharedImages(stack, images), images);
 }
 
 /** Pins services to the existing images of their builds, and warns that a deploy may build new ones. */
