@@ -23,6 +23,9 @@ import { isShared } from '../owners/places.ts';
 
 const SYSTEM_PATH = /^\/(dev|etc|proc|run|sys|var\/run)(\/|$)/;
 const SCRATCH_PATH = /\/(logs?|\.?cache|tmp)(\/|$)/;
+/** Files that programs only read, and that stack files often mount without `:ro`. */
+const SETTINGS_PATH =
+  /^\/docker-entrypoint|(\/Caddyfile|\/conf\.d|\.(conf|cnf|cfg|ini|toml|ya?ml|env|sh|pem|crt|key))$/;
 const SHARES_FILES_LABEL = 'skep.shares-files';
 
 interface Writer {
@@ -212,7 +215,9 @@ export function requireNoWriterElsewhere(view: StoreView, service: Service, isNe
       (stack === undefined || stackOf(other) !== stack),
   );
   const isMeant = (one: Writer) =>
-    SCRATCH_PATH.test(one.target) || isShared(view, stackOf(one) ?? '', 'volume', one.source);
+    SCRATCH_PATH.test(one.target) ||
+    SETTINGS_PATH.test(one.target) ||
+    isShared(view, stackOf(one) ?? '', 'volume', one.source);
   const old = joinedWriter(view, service, others, (one, next) => {
     // Built images have no name that tells their program.
     const isSame = imageNameOf(one) === '' ? isCopy(one, next) : isSameProgram(one, next);
@@ -223,7 +228,7 @@ export function requireNoWriterElsewhere(view: StoreView, service: Service, isNe
   throw failedPrecondition(
     `service ${service.spec.name} would write to the files in ${old.source} beside ${old.spec.name}, which can destroy them`,
     {
-      help: `give it a volume of its own, or stop ${old.spec.name} first; if the program can share its files, add the label ${SHARES_FILES_LABEL}=true to the service`,
+      help: `give it a volume of its own, or stop ${old.spec.name} first; if the program only reads them, mount them read-only; if it can share its files, add the label ${SHARES_FILES_LABEL}=true to the service`,
     },
   );
 }

@@ -151,9 +151,11 @@ describe('a file that is deployed under a second name', () => {
   }
 
   const on = (node: string) => ({ deploy: { placement: { constraints: [`node.id==${node}`] } } });
+  const SETTINGS = { volumes: ['/srv/my.cnf:/etc/my.cnf', '/srv/init:/docker-entrypoint-initdb.d'] };
   const LOGS = { volumes: ['/srv/logs:/var/log/nginx'] };
   for (const [what, old, next] of [
     ['a folder of logs', LOGS, LOGS],
+    ['settings and scripts', SETTINGS, SETTINGS],
     ['the label that allows it', {}, { deploy: { labels: ['skep.shares-files=true'] } }],
     ['nodes of its own', on('n1'), on('n2')],
   ] as const) {
