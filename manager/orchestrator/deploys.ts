@@ -9,7 +9,7 @@ import { isHeldBack } from '../../lib/services/deploy-commands.ts';
 import { awaitedParts, hasEnded, isRemoval } from '../../lib/services/deploys.ts';
 import { formatDuration, MINUTE_MS } from '../../lib/text/units.ts';
 import { returnHandovers } from '../rules/deploys/handovers.ts';
-import { automaticRollback, surplusOf } from '../rules/deploys/history.ts';
+import { automaticRollback, laterDeploys, surplusOf } from '../rules/deploys/history.ts';
 import {
   hasLastChanges,
   hasRemovalsLeft,
@@ -138,23 +138,24 @@ function hasOwner({ services, stacks }: StoreView, history: readonly Deploy[]): 
   return [...stacks.values()].some(({ name, removing }) => name === history[0]?.stack && !removing);
 }
 
-/** A later deploy of the whole stack says what is to be there, so this one no longer removes or takes back anything. */
-function isOvertaken({ view, deploy }: DeployPass, counts = (_later: Deploy) => true): boolean {
-  const isRemoved = [...view.stacks.values()].some(({ name, removing }) => name === deploy.stack && removing);
-  return (
-    isRemoved ||
-    historyAround(view, deploy).some(
-      (one) => one.number > deploy.number && one.scope === 'stack' && counts(one),
-    )
-  );
+function isStackRemoved({ view, deploy }: DeployPass): boolean {
+  return [...view.stacks.values()].some(({ name, removing }) => name === deploy.stack && removing);
 }
 
-/** Reports whether the later deploy is about another part of the stack, and so does not watch this one's services. */
-function isSeparate({ parts }: Deploy, later: Deploy): boolean {
-  if (awaitedParts(later).length === 0) return false;
-  if (parts.some(({ change }) => change === 'removed' || change === 'pruned')) return false;
-  const ids = new Set(later.parts.map(({ id }) => id));
-  return !parts.some(({ id, kind, change }) => ids.has(id) && (kind === 'service' || change !== 'unchanged'));
+/** A later deploy of the whole stack says what is to be there, so this one no longer removes anything. */
+function isOvertaken(scope: DeployPass): boolean {
+  return isStackRemoved(scope) || laterDeploys(scope.view, scope.deploy).length > 0;
+}
+
+/** Reports whether a service has failed that no later deploy watches, as when they are from other files. */
+function leavesFailure(scope: DeployPass, { state, parts }: Deploy): boolean {
+  const later = laterDeploys(scope.view, scope.deploy);
+  if (state !== 'failed' || isStackRemoved(scope) || later.some((one) => awaitedParts(one).length === 0))
+    return false;
+  const watched = new Set(later.flatMap((one) => one.parts.map(({ id }) => id)));
+  return awaitedParts({ parts }).some(
+    ({ id, result }) => result !== 'new' && result !== 'replaced' && !watched.has(id),
+  );
 }
 
 function advance(scope: DeployPass): void {
@@ -416,8 +417,8 @@ function end(scope: DeployPass, result: Pick<Deploy, 'state'> & Partial<Deploy>)
   // Users may have built on a success, so a failure after it takes back only the last change, and only on request.
   const stays =
     hasEnded(deploy) && (!deploy.rollbackOnFailure || historyAround(view, deploy).at(-1)?.id !== deploy.id);
-  const takesOver = (later: Deploy) => !deploy.rollbackOnFailure || !isSeparate(deploy, later);
-  if (ended.state === 'succeeded' || stays || isOvertaken(scope, takesOver)) put(pass, ended);
+  const isTakenOver = () => isOvertaken(scope) && !(deploy.rollbackOnFailure && leavesFailure(scope, ended));
+  if (ended.state === 'succeeded' || stays || isTakenOver()) put(pass, ended);
   // A rollback may fill a log entry by itself.
   else if (pass.budget.changes.length > 0) pass.unfinished.push(deploy.id);
   else {

@@ -1,6 +1,6 @@
 // What users ask about deploys, and the choice of those that a rollback takes back.
 
-import type { Change, Deploy, Node, ServiceSpec } from '../../../lib/domain/objects.ts';
+import type { Change, Deploy, DeployPart, Node, ServiceSpec } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, notFound, SkepError } from '../../../lib/errors.ts';
 import { chosenPortText, unexposedPortWarnings } from '../../../lib/ingress/default-port.ts';
 import { DEFAULT_PORT } from '../../../lib/ingress/domain.ts';
@@ -8,6 +8,7 @@ import { shortList } from '../../../lib/lists.ts';
 import { awaitedParts, hasChanges, hasEnded, isRemoval, isSameRun } from '../../../lib/services/deploys.ts';
 import { exposedPortsOf } from '../../../lib/services/exposed-ports.ts';
 import { imageVolumeWarnings } from '../../../lib/services/hidden-volumes.ts';
+import { REFERENCES } from '../../../lib/services/references.ts';
 import { MIGRATION_LABEL, OPENING_STEP } from '../../../lib/text/labels.ts';
 import type {
   DeployReport,
@@ -255,6 +256,23 @@ function withOvertaken(view: StoreView, failed: Deploy): readonly Deploy[] {
   return [...earlier.slice(earlier.findLastIndex((one) => !isOvertaken(one)) + 1), failed];
 }
 
+/** Returns the deploys of the whole stack that began after this one. */
+export function laterDeploys(view: StoreView, deploy: Deploy): readonly Deploy[] {
+  return historyAround(view, deploy).filter(
+    ({ number, scope }) => number > deploy.number && scope === 'stack',
+  );
+}
+
+/** Returns the IDs of what later deploys have named, and of the files of their services. */
+function takenOverIds(view: StoreView, deploy: Deploy): ReadonlySet<string> {
+  const ids = laterDeploys(view, deploy).flatMap(({ parts }) => parts.map(({ id }) => id));
+  const specs = ids.flatMap((id) => view.services.get(id)?.spec ?? []);
+  return new Set([
+    ...ids,
+    ...specs.flatMap((spec) => [...REFERENCES.secret(spec), ...REFERENCES.config(spec)]),
+  ]);
+}
+
 export function fitsInEntry(view: StoreView, changes: readonly Change[]): boolean {
   const counted = countedChanges(changes);
   return (
@@ -274,14 +292,31 @@ export function automaticRollback(view: StoreView, context: RuleContext, failed:
   // A new content is no deploy, so nobody would watch the version that it was added to.
   const isOthers = (id: string) =>
     !view.services.has(id) || view.deploysBy.ofService(id).at(-1)?.id !== failed.id;
-  const replaced = failed.parts.filter(({ id, result }) => result === 'replaced' && isOthers(id));
-  const kept = replaced.map(({ name }) => `service ${name} is not rolled back, because it was changed again`);
+  const keptIds = takenOverIds(view, failed);
+  const isTakenOver = ({ kind, name, change }: DeployPart) =>
+    kind === 'service' &&
+    change !== 'unchanged' &&
+    view.servicesBy.named(name).some(({ id }) => keptIds.has(id));
+  const replaced = [
+    ...failed.parts.filter(({ id, result }) => result === 'replaced' && isOthers(id)),
+    ...undone.flatMap(({ parts }) => parts.filter(isTakenOver)),
+  ];
+  const kept = new Set(
+    replaced.map(({ name }) => `service ${name} is not rolled back, because it was changed again`),
+  );
   const skipped = new Map<string, string | undefined>(
     replaced.map(({ name }) => [name.toLowerCase(), undefined]),
   );
   if (failed.scope === 'service' && replaced.length > 0)
     return staying('another change has replaced this one');
-  const undo = { last: failed, undone, returnsTo: failed.number - undone.length, isAutomatic: true, skipped };
+  const undo = {
+    last: failed,
+    undone,
+    returnsTo: failed.number - undone.length,
+    isAutomatic: true,
+    skipped,
+    keptIds,
+  };
   for (;;) {
     try {
       const { changes, result } = undoRule(view, { ...context, author: 'automatic rollback' }, undo);

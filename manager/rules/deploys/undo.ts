@@ -73,6 +73,8 @@ export interface Undo {
   readonly isAutomatic: boolean;
   /** The services that stay as they are, by their names in lowercase, with the reason if that is a failure. */
   readonly skipped: ReadonlyMap<string, string | undefined>;
+  /** What later deploys rely on. Such secrets and configs keep their newest content. */
+  readonly keptIds?: ReadonlySet<string>;
   /** True if versions that have begun stay, with their files, and only get their ports back. */
   readonly keepsVersions?: boolean;
 }
@@ -125,7 +127,7 @@ function restoreRemoved({ draft, context, earlier, parts }: Undoing): void {
 
 /** Makes the content that returns the newest again, so that no service gets the other one later. */
 function restoreContents(
-  { draft, context, undone, parts, warnings }: Undoing,
+  { draft, context, undone, keptIds, parts, warnings }: Undoing,
   kind: FileKind,
   earlier: EarlierService,
 ): void {
@@ -133,7 +135,7 @@ function restoreContents(
     ? []
     : filesOfSpec(mainContainerOf(earlier.spec.task), kind)) {
     const [file, fileId] = [filesOf(draft.view, kind).get(id), fileIdOf(id)];
-    if (file === undefined || !earlier.undoneFileIds.includes(fileId)) continue;
+    if (file === undefined || !earlier.undoneFileIds.includes(fileId) || keptIds?.has(fileId)) continue;
     const isNamed = (part: DeployPart) => part.id === fileId;
     if (parts.some(isNamed) || !undone.some((deploy) => deploy.parts.some(isNamed))) continue;
     const [change] = deployFileRule(draft.view, context, file).changes;

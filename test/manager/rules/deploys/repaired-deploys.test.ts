@@ -132,3 +132,49 @@ it('a deploy is taken back although another part of the stack was deployed meanw
   assert.equal(app.service('web').spec.task.container.image, 'web:1');
   assert.deepEqual(app.running(), ['api:2', 'web:1']);
 });
+
+describe('a rollback beside a later deploy of the stack', () => {
+  const slow = { image: 'web:slow', 'x-before-deploy': 'migrate' };
+  const options = { rollbackOnFailure: { timeoutMs: 100_000 } };
+  const secrets = ['key'];
+
+  for (const [how, key] of Object.entries({
+    uses: { external: true, name: 'app_key' },
+    defines: { file: 'two' },
+  })) {
+    it(`leaves it a secret that it ${how}`, async () => {
+      const app = openApplication();
+      await app.deploy({ services: { web: { ...web, secrets } }, secrets: { key: { file: 'one' } } });
+      const before = app.service('web').spec.task;
+      await app.deployBriefly(
+        { services: { web: { ...slow, secrets } }, secrets: { key: { file: 'two' } } },
+        options,
+      );
+      await app.deploy({ services: { api: { image: 'api:1', secrets } }, secrets: { key } });
+      const { spec } = app.service('api');
+      app.wait();
+      assert.deepEqual(app.service('web').spec.task, before);
+      assert.deepEqual(app.service('api').spec, spec);
+    });
+  }
+
+  it('leaves it a service that both have', async () => {
+    const app = openApplication();
+    await app.deploy({ services: { web, db: { image: 'db:1' } } });
+    await app.deployBriefly({ services: { web: slow, db: { image: 'db:2' } } }, options);
+    await app.deploy({ services: { api: { image: 'api:1' }, db: { image: 'db:2' } } });
+    app.wait();
+    assert.equal(app.service('web').spec.task.container.image, 'web:1');
+    assert.equal(app.service('db').spec.task.container.image, 'db:2');
+  });
+
+  it('also follows a prune', async () => {
+    const app = openApplication();
+    await app.deploy({ services: { web, old: { image: 'old:1' } } });
+    await app.deployBriefly({ services: { web: slow } }, { ...options, prune: true });
+    await app.deploy({ services: { api: { image: 'api:1' } } });
+    app.wait();
+    assert.equal(app.service('web').spec.task.container.image, 'web:1');
+    assert.deepEqual(app.running(), ['api:1', 'old:1', 'web:1']);
+  });
+});
