@@ -101,6 +101,7 @@ export interface ControlLoopDependencies {
   readonly newId: () => string;
   readonly loads?: LoadWindows;
   readonly applied?: AppliedStates;
+  readonly leadingSinceMs?: number;
   readonly log: Log;
   /** The interval at which every controller checks everything. */
   readonly auditPeriodMs?: number;
@@ -177,7 +178,7 @@ export function startControlLoop(dependencies: ControlLoopDependencies): Control
 
 /** Runs one controller. Passes in the same turn of the event loop share a log entry and see each other's changes. */
 async function runPass(
-  { store, clock, newId, loads, applied, log }: ControlLoopDependencies,
+  { store, clock, newId, loads, applied, leadingSinceMs = 0, log }: ControlLoopDependencies,
   { controller, agenda }: ScheduledController,
 ): Promise<void> {
   try {
@@ -194,7 +195,13 @@ async function runPass(
           return applied.at(index);
         },
       };
-      const context = { nowMs, newId, ...(loads && { loads }), ...(watched && { applied: watched }) };
+      const context = {
+        nowMs,
+        newId,
+        leadingSinceMs,
+        ...(loads && { loads }),
+        ...(watched && { applied: watched }),
+      };
       const decision = controller.decide(source, context, focus);
       agenda.recordDecision(decision, nowMs);
       if (agenda.isAuditing() && !hasAskedNodes && decision.changes.length > 0) {

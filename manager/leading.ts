@@ -125,6 +125,7 @@ function beginLeading(dependencies: LeadingDependencies, onFailure: () => void):
     log,
     loads: dispatcher.loads,
     applied: dispatcher.applied,
+    leadingSinceMs: clock.nowMs(),
     ...dependencies.controlLoop,
   });
   const quorumDependencies = { store, quorum: dependencies.quorum, nodeId, clock, log };

@@ -111,6 +111,8 @@ export interface DecisionContext {
   readonly loads?: LoadWindows;
   /** Absent in dry runs. */
   readonly applied?: AppliedStates;
+  /** When this manager became the leader. Absent in dry runs. */
+  readonly leadingSinceMs?: number;
 }
 
 /**

@@ -1,19 +1,19 @@
-// A rolling update has no limits of its own for requests, so only a clear contrast between the versions fails it.
+// A rolling update has no limits of its own for requests, so it only fails if nearly all of them do.
 
 import type { Task } from '../../../lib/domain/objects.ts';
-import { groupBy } from '../../../lib/lists.ts';
 import {
   type Answers,
   isWatchedUpdate,
   type LoadWindow,
   requestsSince,
 } from '../../../lib/services/load-windows.ts';
+import { canFallBack } from '../../../lib/services/previous-version.ts';
 import type { OutdatedCheck } from '../../rules/versions/outdated.ts';
-import { type ServicePass, wakeAt } from '../pass.ts';
+import { type ServicePass, waitsUntil, wakeAt } from '../pass.ts';
 import { isRunning } from '../slots.ts';
+import { isCatchingUp } from './interruptions.ts';
 import { monitorMs } from './update-progress.ts';
 
-/** For each of the two versions. */
 const MIN_REQUESTS = 10;
 const FAILING_SHARE = 0.9;
 const WORKING_SHARE = 0.25;
@@ -46,39 +46,36 @@ function lastAnswersOf(window: LoadWindow, tasks: readonly Task[]): Answers {
   return answersWhere(window, (id) => ids.has(id));
 }
 
-/** Old tasks that still run count by themselves, because they share a fault that began during the update. */
-function hasWorked(
+/**
+ * Reports whether the old version is no better. That takes proof, because its counts are lost with the node that had the
+ * requests. Old tasks that still run count by themselves, because they share a fault that began during the update.
+ */
+function isExcused(
+  { view, service }: ServicePass,
   window: LoadWindow,
-  tasks: readonly Task[],
   isOutdated: OutdatedCheck,
   sinceMs: number,
 ): boolean {
-  const outdated = tasks.filter(isOutdated);
-  const stored = new Set(tasks.map(({ id }) => id));
+  if (service.hasFailedRequests === true) return false;
+  const outdated = view.tasksOfService(service.id).filter(isOutdated);
+  const { specVersion = 0 } = outdated.findLast(({ runningSinceMs }) => runningSinceMs !== undefined) ?? {};
+  const known = [
+    lastAnswersOf(
+      window,
+      outdated.filter((task) => task.specVersion === specVersion),
+    ),
+    lastAnswersOf(window, outdated.filter(isRunning)),
+    requestsSince(window, { sinceMs, specVersion }),
+  ];
+  if (known.some(({ requests }) => requests > 0)) return !known.every(isWorking);
   // The limit of the task history may have removed the old tasks.
-  const forgotten = answersWhere(window, (id) => !stored.has(id));
-  const specVersion = outdated.findLast(({ runningSinceMs }) => runningSinceMs !== undefined)?.specVersion;
-  if (specVersion === undefined) return forgotten.requests >= MIN_REQUESTS && isWorking(forgotten);
-  const last = lastAnswersOf(
-    window,
-    outdated.filter((task) => task.specVersion === specVersion),
-  );
-  const ofRunning = lastAnswersOf(window, outdated.filter(isRunning));
-  const meanwhile = requestsSince(window, { sinceMs, specVersion });
-  // A rollback gives the same version another number, and a version may have had few requests before the next one.
-  const workingRequests = [...groupBy(outdated, (task) => task.specVersion).values()]
-    .map((ofVersion) => lastAnswersOf(window, ofVersion))
-    .concat(forgotten)
-    .filter(isWorking)
-    .reduce((sum, { requests }) => sum + requests, 0);
-  return workingRequests >= MIN_REQUESTS && [last, ofRunning, meanwhile].every(isWorking);
+  const forgotten = answersWhere(window, (id) => !view.tasks.has(id));
+  return forgotten.requests > 0 ? isFailing(forgotten) : !canFallBack(service);
 }
 
 /** Returns why the update has failed, if the new version fails nearly all requests and the old one did not. */
-export function judgeRequests(
-  { pass, view, context, service }: ServicePass,
-  isOutdated: OutdatedCheck,
-): string | undefined {
+export function judgeRequests(scope: ServicePass, isOutdated: OutdatedCheck): string | undefined {
+  const { pass, view, context, service } = scope;
   const { loads, nowMs } = context;
   if (loads === undefined || !isWatchedUpdate(service)) return undefined;
   const { id, spec, specVersion } = service;
@@ -95,8 +92,8 @@ export function judgeRequests(
   const last = lastAnswersOf(window, warm);
   const all = requestsSince(window, { sinceMs: 0, specVersion });
   if (last.requests < MIN_REQUESTS || !isFailing(last) || !isFailing(all)) return undefined;
-  if (service.hasFailedRequests !== true && !hasWorked(window, tasks, isOutdated, sinceMs)) return undefined;
-  return `the new version failed ${last.errors} of its last ${last.requests} requests, and the old one did not`;
+  if (isExcused(scope, window, isOutdated, sinceMs)) return undefined;
+  return `the new version failed ${last.errors} of its last ${last.requests} requests`;
 }
 
 function isInDoubt(last: Answers): boolean {
@@ -104,37 +101,28 @@ function isInDoubt(last: Answers): boolean {
 }
 
 /** Reports whether an update whose monitor time ended at `doneAtMs` has to go on for {@link judgeRequests}. */
-export function needsMoreRequests(
-  { pass, view, context: { loads, nowMs }, service }: ServicePass,
-  isOutdated: OutdatedCheck,
-  doneAtMs: number,
-): boolean {
+export function needsMoreRequests(scope: ServicePass, isOutdated: OutdatedCheck, doneAtMs: number): boolean {
+  const { pass, view, service } = scope;
+  const { loads, nowMs } = scope.context;
   const window = isWatchedUpdate(service) ? loads?.get(service.id) : undefined;
   if (window === undefined || nowMs >= doneAtMs + MAX_DOUBT_MS) return false;
-  const tasks = view.tasksOfService(service.id);
-  if (
-    !isInDoubt(
-      lastAnswersOf(
-        window,
-        tasks.filter((task) => !isOutdated(task) && isRunning(task)),
-      ),
-    )
-  )
-    return false;
+  const started = view.tasksOfService(service.id).filter((task) => !isOutdated(task) && isRunning(task));
+  if (!isInDoubt(lastAnswersOf(window, started))) return false;
   wakeAt(pass, nowMs + CHECK_PERIOD_MS);
-  return service.hasFailedRequests === true || hasWorked(window, tasks, isOutdated, doneAtMs);
+  return !isExcused(scope, window, isOutdated, doneAtMs);
 }
 
 /** Watches a site for its monitor time from `sinceMs` on, without an old version to compare it with. */
 export function judgeNewSite(
-  { pass, view, context, service }: ServicePass,
+  scope: ServicePass,
   sinceMs: number,
 ): { readonly isWatching: boolean; readonly failure?: string } {
+  const { pass, view, context, service } = scope;
   const window = context.loads?.get(service.id);
   const last = window && lastAnswersOf(window, view.tasksOfService(service.id).filter(isRunning));
   const untilMs = sinceMs + service.spec.update.monitorMs + (last && isInDoubt(last) ? MAX_DOUBT_MS : 0);
-  const isWatching = context.nowMs < untilMs;
-  if (isWatching) wakeAt(pass, Math.min(untilMs, context.nowMs + CHECK_PERIOD_MS));
+  const isWatching = waitsUntil(scope, untilMs) || isCatchingUp(scope, service.createdAtMs, untilMs);
+  if (isWatching) wakeAt(pass, context.nowMs + CHECK_PERIOD_MS);
   if (last === undefined || last.requests < MIN_REQUESTS || !isFailing(last)) return { isWatching };
   return { isWatching, failure: `it failed ${last.errors} of its last ${last.requests} requests` };
 }

@@ -59,6 +59,7 @@ import {
   wakeAt,
 } from '../pass.ts';
 import { endedWithin, isRunning, slotKeyOf } from '../slots.ts';
+import { isCatchingUp } from './interruptions.ts';
 import { describeFailure, listenWaitMs, monitorMs } from './update-progress.ts';
 
 /**
@@ -315,10 +316,12 @@ function awaitPromotion(scope: ReleasePass, isGood: boolean): Release {
 }
 
 /** Keeps the old tasks for a while after the new version got all the traffic. */
-function awaitEnd({ pass, context, service, release }: ReleasePass): Release {
+function awaitEnd(scope: ReleasePass): Release {
+  const { context, service, release } = scope;
   const { kind, keepMs = DEFAULT_KEEP_MS } = release.policy;
   const untilMs = release.sinceMs + (kind === 'canary' ? monitorMs(service.spec.update) : keepMs);
-  return waitsUntil({ pass, context }, untilMs) ? release : withNextStep(release, context.nowMs);
+  const isWatching = waitsUntil(scope, untilMs) || isCatchingUp(scope, release.startedAtMs, untilMs);
+  return isWatching ? release : withNextStep(release, context.nowMs);
 }
 
 function stopOldTasks({ pass, context, service, release }: ReleasePass, tasks: readonly Task[]): Service {

@@ -14,9 +14,9 @@ import { endedByItself, mayRestart } from '../../../lib/services/restart-rule.ts
 import { stopGraceMsOf } from '../../../lib/services/sidecars.ts';
 import { killingDefaultText } from '../../../lib/services/stack-limits.ts';
 import type { OutdatedCheck } from '../../rules/versions/outdated.ts';
+import { type ServicePass, waitsUntil } from '../pass.ts';
 import {
   createdAtMsOf,
-  endedWithin,
   groupSlots,
   hasStopped,
   isRunning,
@@ -24,6 +24,7 @@ import {
   type Slot,
   slotPhase,
 } from '../slots.ts';
+import { endedWhileMonitored, isCatchingUp } from './interruptions.ts';
 
 /**
  * The update state of a slot. `up-to-date`: nothing to do. `outdated`: still to be updated. `changing`: the new task is
@@ -69,13 +70,12 @@ export function monitorMs(policy: UpdatePolicy): number {
 
 /** Returns the update state of every slot, except the slots for which `shouldSkip` returns true. */
 export function measureProgress(
-  service: Service,
+  scope: ServicePass,
   tasks: readonly Task[],
   isOutdated: OutdatedCheck,
-  nowMs: number,
   shouldSkip: (slot: Slot) => boolean,
 ): readonly SlotProgress[] {
-  const policy = activePolicy(service);
+  const { service } = scope;
   const progress: SlotProgress[] = [];
   const isFromZero =
     mustListen(service) &&
@@ -84,18 +84,20 @@ export function measureProgress(
     );
   for (const slot of groupSlots(tasks).values()) {
     if (slot.tasks.length > 0 && !shouldSkip(slot))
-      progress.push(measureSlot(service, policy, slot, isOutdated, { nowMs, isFromZero }));
+      progress.push(measureSlot(scope, slot, isOutdated, isFromZero));
   }
   return progress;
 }
 
 function measureSlot(
-  service: Service,
-  policy: UpdatePolicy,
+  scope: ServicePass,
   slot: Slot,
   isOutdated: OutdatedCheck,
-  { nowMs, isFromZero }: { readonly nowMs: number; readonly isFromZero: boolean },
+  isFromZero: boolean,
 ): SlotProgress {
+  const { service } = scope;
+  const { nowMs } = scope.context;
+  const policy = activePolicy(service);
   const attempts = attemptsInSlot(service, slot);
   // A slot that is only added does not hold an update up, unless all are.
   const isJudged = isFromZero || predecessorInSlot(service, slot) !== undefined;
@@ -117,7 +119,10 @@ function measureSlot(
     lastAttempt: attempts.at(-1),
   });
   const isFailure =
-    isChanged && decisive !== undefined && !isDone(decisive) && endedWithin(decisive, monitorMs(policy));
+    isChanged &&
+    decisive !== undefined &&
+    !isDone(decisive) &&
+    endedWhileMonitored(scope, decisive, monitorMs(policy));
   const late = isLate && decisive === undefined ? (attempts.at(-1) ?? starting) : undefined;
   const failed = isFailure ? decisive : late;
   return {
@@ -211,11 +216,32 @@ function predecessorInSlot(service: Service, slot: Slot): Task | undefined {
 }
 
 /**
- * Returns the attempt that determines the result for the slot: the first that ran or ended by itself. Restarts do not
- * count, and neither do tasks that were stopped or lost before they ran.
+ * Returns the attempt that determines the result for the slot. Restarts do not count, and neither do tasks that were
+ * stopped or lost before they ran. One that was lost later counts only until its replacement runs.
  */
 function decisiveAttempt(attempts: readonly Task[]): Task | undefined {
-  return attempts.find((task) => task.runningSinceMs !== undefined || endedByItself(task));
+  const first = attempts.find((task) => task.runningSinceMs !== undefined || endedByItself(task));
+  if (first === undefined || endedByItself(first)) return first;
+  const started = attempts.filter((task) => task.runningSinceMs !== undefined);
+  return started.find(endedByItself) ?? started.at(-1);
+}
+
+/** Returns why an update whose monitor time ended at `doneAtMs` lacks the reports for a result. */
+export function missingReports(
+  scope: ServicePass,
+  progress: readonly SlotProgress[],
+  doneAtMs: number,
+): string | undefined {
+  const { view, service } = scope;
+  const attempts = progress.flatMap(({ slot }) => attemptsInSlot(service, slot));
+  const isSeen = (task: Task) =>
+    endedByItself(task) || (isRunning(task) && view.nodes.get(task.nodeId)?.status.state === 'ready');
+  const deadlineAtMs = doneAtMs + (service.spec.update.deadlineMs || DEFAULT_UPDATE_DEADLINE_MS);
+  if (attempts.length > 0 && !attempts.some(isSeen) && waitsUntil(scope, deadlineAtMs))
+    return 'no new task runs on a node that can be reached';
+  return isCatchingUp(scope, service.updateStatus?.startedAtMs ?? 0, doneAtMs)
+    ? 'watching it for longer, because a node was lost or the leader has changed'
+    : undefined;
 }
 
 /** Returns the ended tasks that an update still needs to judge the slot; the reaper keeps them. */

@@ -36,6 +36,7 @@ import {
   put,
   type ServicePass,
   toDecision,
+  waitsUntil,
   wakeAt,
 } from '../pass.ts';
 import { firstDesiredState } from '../promotion.ts';
@@ -59,6 +60,7 @@ import {
   blockingReason,
   describeFailure,
   measureProgress,
+  missingReports,
   monitorMs,
   type SlotProgress,
 } from './update-progress.ts';
@@ -185,7 +187,7 @@ function advance(
 ): void {
   const { pass, view, context, service } = scope;
   const tasks = view.tasksOfService(service.id);
-  const progress = measureProgress(service, tasks, isOutdated, context.nowMs, shouldSkip);
+  const progress = measureProgress(scope, tasks, isOutdated, shouldSkip);
   // An update from zero waits for `decideReplicated` to create its tasks.
   if (progress.length === 0 && wantsReplicas(service) && mustListen(service)) return;
   const ofTasks = judgeTasks(service, progress) ?? judgeReach(scope, progress, isOutdated);
@@ -363,6 +365,12 @@ function finish(scope: ServicePass, progress: readonly SlotProgress[], isOutdate
     showProgress(pass, service, undefined);
     return;
   }
+  const isMonitored = kind === 'update' && settled.length > 0 && monitorTimeMs > 0;
+  const missing = isMonitored ? missingReports(scope, progress, doneAtMs) : undefined;
+  if (missing !== undefined) {
+    showProgress(pass, service, missing);
+    return;
+  }
   if (needsMoreRequests(scope, isOutdated, doneAtMs)) {
     showProgress(pass, service, 'the first requests have failed; waiting for more');
     return;
@@ -402,9 +410,9 @@ function setStatus(
  * Records that the current specification works, so that a later rollback may return to it: one of its tasks ran for the
  * monitor time or completed. Only called when no update is due.
  */
-function markProven({ pass, view, context, service }: ServicePass, isOutdated: OutdatedCheck): void {
+function markProven(scope: ServicePass, isOutdated: OutdatedCheck): void {
+  const { pass, view, service } = scope;
   if (service.unproven !== 'spec') return;
-  const { nowMs } = context;
   const monitorTimeMs = monitorMs(service.spec.update);
   const provenTimes = view.tasksOfService(service.id).flatMap((task) => {
     if (isOutdated(task)) return [];
@@ -413,10 +421,7 @@ function markProven({ pass, view, context, service }: ServicePass, isOutdated: O
   });
   if (provenTimes.length === 0) return;
   const provenAtMs = Math.min(...provenTimes);
-  if (nowMs < provenAtMs) {
-    wakeAt(pass, provenAtMs);
-    return;
-  }
+  if (waitsUntil(scope, provenAtMs)) return;
   const { unproven: _, ...proven } = service;
   put(pass, proven);
 }

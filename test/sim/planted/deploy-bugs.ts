@@ -168,14 +168,14 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
     ],
   },
   {
-    name: 'compares a failing version only with the last one',
+    name: 'passes a version that no leader has watched',
     features: ['edits'],
     rule: 'way back: ',
     replacements: [
       {
-        module: 'manager/orchestrator/rollout/failing-requests',
-        from: 'return workingRequests >=',
-        to: 'return (isPlanted ? last.requests : workingRequests) >=',
+        module: 'manager/orchestrator/rollout/update',
+        from: 'const missing = isMonitored ?',
+        to: 'const missing = isMonitored && !isPlanted ?',
       },
     ],
   },

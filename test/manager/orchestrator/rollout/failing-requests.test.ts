@@ -75,7 +75,8 @@ const HARMLESS: Readonly<Record<string, Trial>> = {
   'it may still be starting': { afterMs: 20_000, update: { monitorMs: 60_000 } },
   'it has recovered': { last: { new: [0, 10] }, duringUpdate: { new: [990, 1_000] } },
   'it worked at first': { duringUpdate: { new: [20, 100] } },
-  'the old version had hardly any': { last: { replaced: [0, 2] } },
+  'the old version failed the few that it had': { last: { replaced: [2, 2] } },
+  'old tasks failed before they left the history': { last: { replaced: [0, 0], removed: [10, 10] } },
   'the old version failed before the update': { last: { replaced: [5, 10] } },
   'the remaining old task begins to fail': { last: { old: [4, 10] } },
   'the old version fails the few that it gets': { last: { old: [2, 10] }, duringUpdate: { old: [2, 2] } },
@@ -99,6 +100,10 @@ describe('a rolling update whose version fails requests', () => {
 
   it('fails also if the newest of the old tasks has had few requests', () => {
     assert.equal(stateAfter({ isRenumbered: true, last: { old: [0, 3] } }), 'paused');
+  });
+
+  it('fails also if the node that counted the requests of the old version is lost', () => {
+    assert.equal(stateAfter({ last: { replaced: [0, 0] } }), 'paused');
   });
 
   it('is watched for longer while its few requests have all failed', () => {

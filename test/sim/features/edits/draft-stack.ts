@@ -7,7 +7,9 @@ import { STACK_LABEL } from '../../../../lib/text/labels.ts';
 import { pause } from '../../../../platform/system-clock.ts';
 import type { DeployStackRequest } from '../../../../proto/messages.ts';
 import { withContainer } from '../../cluster/applications.ts';
+import { leader, start } from '../../cluster/cluster.ts';
 import { runClient } from '../../cluster/command-line.ts';
+import { stopManager } from '../../cluster/manager.ts';
 import { type Flaw, TAG, versionOf, withVersion } from '../../cluster/versions.ts';
 import { members, serviceNamed, type World } from '../../cluster/world.ts';
 import { runningContainers } from '../../node/machine.ts';
@@ -98,7 +100,18 @@ function visit(world: World, count: number): void {
   }
 }
 
-/** Deploys a bad version over one with visitors, and may rotate its secret meanwhile. The good one has to return. */
+/** Stops the leader near the end of the monitor time. */
+async function loseLeader(world: World): Promise<void> {
+  const { chance, clock } = world.inputs;
+  await pause(clock, 2 * MAX_PAUSE_MS + chance.below(MAX_PAUSE_MS));
+  const machine = leader(world);
+  if (machine === undefined) return;
+  stopManager(machine, false, world.inputs);
+  await pause(clock, 2 * MAX_PAUSE_MS);
+  start(world, machine);
+}
+
+/** Deploys a bad version over one with visitors, and may rotate its secret or lose the leader. The good one has to return. */
 export async function breakWorkingSite(world: World): Promise<void> {
   const { chance, clock } = world.inputs;
   const siteWith = (flaw: Flaw) =>
@@ -129,6 +142,7 @@ export async function breakWorkingSite(world: World): Promise<void> {
         removeLabels: [],
       });
     }
+    if (chance.happens(0.5)) await loseLeader(world);
     do {
       visit(world, 2);
       await pause(clock, VISIT_PERIOD_MS);

@@ -1,0 +1,86 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import type { Node, Task, TaskState } from '../../../../lib/domain/objects.ts';
+import { BLANK_INGRESS } from '../../../../lib/ingress/ingress.ts';
+import { decideUpdate } from '../../../../manager/orchestrator/rollout/update.ts';
+import { replaceSpec } from '../../../../manager/rules/versions/service-revisions.ts';
+import { apply, modelStore, newId, webOf } from '../model-store.ts';
+import { node, service, task } from '../objects.ts';
+import { withImage } from './shop.ts';
+
+const at = (seconds: number) => 100_000 + seconds * 1_000;
+const first = service({ mode: { kind: 'replicated', replicas: 1 }, update: { monitorMs: 5_000 } });
+const ingress = { ...BLANK_INGRESS, routes: [{ host: 'a.test', path: '', port: 80 }] };
+const web = replaceSpec(first, { ...withImage(first.spec, 'web:2'), ingress });
+
+function running(nodeId: string, since: number): Task {
+  const times = { createdAtMs: at(since), runningSinceMs: at(since) };
+  return { ...task(`on-${nodeId}`, web, { slot: 1, nodeId }), ...times };
+}
+
+function ended(one: Task, state: TaskState, seconds: number): Task {
+  return {
+    ...one,
+    desiredState: 'SHUTDOWN',
+    status: { ...one.status, state },
+    statusAppliedAtMs: at(seconds),
+  };
+}
+
+function silent(id: string, since: number): Node {
+  return { ...node(id), status: { state: 'disconnected', message: '', address: '', downSinceMs: at(since) } };
+}
+
+function stateAt(
+  seconds: number,
+  { tasks = [running('n1', 0)], nodes = [node('n1'), node('n2')], leadingSince = -50 },
+) {
+  const store = modelStore([
+    ...nodes,
+    { ...web, updateStatus: { state: 'updating', startedAtMs: at(0), message: '' } },
+    ended(task('old', first, { slot: 1, nodeId: 'n1' }), 'SHUTDOWN', 0),
+    ...tasks,
+  ]);
+  const context = { nowMs: at(seconds), newId, leadingSinceMs: at(leadingSince) };
+  apply(store, decideUpdate(store.view, context).changes);
+  return webOf(store).updateStatus?.state;
+}
+
+describe('an update whose monitor time', () => {
+  const crashed = [ended(running('n1', 0), 'FAILED', 8)];
+
+  it('was not interrupted ends with it', () => {
+    assert.equal(stateAt(5, { nodes: [node('n1'), silent('n2', -1)] }), 'completed');
+    assert.equal(stateAt(8, { tasks: crashed }), 'completed');
+  });
+
+  for (const [event, swarm] of Object.entries({
+    'an election': { leadingSince: 7 },
+    'the absence of its node': { nodes: [{ ...node('n1'), reconnectedAtMs: at(7) }] },
+  })) {
+    it(`ended during ${event} waits for reports`, () => {
+      assert.deepEqual([stateAt(7, swarm), stateAt(20, swarm)], ['updating', 'completed']);
+    });
+
+    it(`ended during ${event} fails by a crash that is reported late`, () => {
+      assert.equal(stateAt(8, { ...swarm, tasks: crashed }), 'paused');
+    });
+  }
+
+  it('saw the loss of another node waits for its visitors to return', () => {
+    const nodes = [node('n1'), silent('n2', 3)];
+    assert.deepEqual([stateAt(5, { nodes }), stateAt(20, { nodes })], ['updating', 'completed']);
+  });
+
+  it('passed on a silent node waits until its deadline', () => {
+    const nodes = [silent('n1', 3), node('n2')];
+    assert.deepEqual([stateAt(100, { nodes }), stateAt(700, { nodes })], ['updating', 'completed']);
+  });
+
+  it('passed on a lost node judges the replacement', () => {
+    const [lost, next] = [ended(running('n1', 0), 'SHUTDOWN', 30), running('n2', 31)];
+    assert.equal(stateAt(32, { tasks: [lost, next] }), 'updating');
+    assert.equal(stateAt(33, { tasks: [lost, ended(next, 'FAILED', 33)] }), 'paused');
+    assert.equal(stateAt(36, { tasks: [lost, next] }), 'completed');
+  });
+});
