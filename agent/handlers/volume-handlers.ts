@@ -6,8 +6,8 @@ import type { Cancellable } from '../../proto/method.ts';
 import type { Handlers } from '../../proto/rpc.ts';
 import type { localMethods } from '../../proto/services.ts';
 import { type Engine, requireUsageKnown, type SwarmLink } from '../engine.ts';
-import { isAnonymous, isBeingReceived } from '../volumes/core/volume-record.ts';
-import { neededVolumes, pruneVolumes, removeNamedVolume } from '../volumes/volume-claims.ts';
+import { isAnonymous } from '../volumes/core/volume-record.ts';
+import { listWithNeeds, pruneVolumes, removeNamedVolume } from '../volumes/volume-claims.ts';
 import type { Volume } from '../volumes/volume-table.ts';
 import { measureVolumes } from './holdings-handlers.ts';
 
@@ -46,12 +46,10 @@ export function volumeHandlers(engine: Engine, membership: SwarmLink) {
       return toMessage(await volumes.create({ ...named, driver, options }));
     },
     listVolumes: async ({ size }) => {
-      const needed = await neededVolumes(ofNode());
-      // Hide volumes that are still being copied to this node.
-      const complete = volumes.list().filter((volume) => !isBeingReceived(volume));
-      const listed = complete.map((volume) => ({
+      const listed = (await listWithNeeds(ofNode())).map(({ volume, isNeeded, isKept }) => ({
         ...toMessage(volume),
-        ...(needed.has(volume.name) && { isNeeded: true }),
+        ...(isNeeded && { isNeeded }),
+        ...(isKept && { isKept }),
       }));
       return { volumes: size === true ? await measureVolumes(listed, Date.now, MEASURE_TIMEOUT_MS) : listed };
     },

@@ -167,14 +167,6 @@ function canBeMounted({ taskId }: Volume): boolean {
   return taskId === '';
 }
 
-/** Returns the unused volumes that services mount. Without an answer, these are all that a service has ever used. */
-export async function neededVolumes({ volumes, claims }: NodeVolumes): Promise<ReadonlySet<string>> {
-  const unused = volumes.list().filter((volume) => canBeMounted(volume) && volume.users.length === 0);
-  const mounted =
-    unused.length === 0 ? undefined : await claims?.mountedAmong(unused.map(({ name }) => name));
-  return mounted ?? new Set(unused.flatMap(({ name, isOfService }) => (isOfService === true ? [name] : [])));
-}
-
 /** Removes a volume that a user has named, even if a service without tasks mounts it. */
 export async function removeNamedVolume(
   { volumes, claims }: NodeVolumes,
@@ -198,11 +190,35 @@ function isSavedCopy({ name, labels }: Volume): boolean {
   return SNAPSHOT_LABEL in labels || /_(former|moved)_\d{8}-\d{6}$/.test(name);
 }
 
-/**
- * Removes unused volumes, except snapshots, former data and those that services mount.
- * Outside of a swarm, it keeps all that a service has used,
- * because the swarm that the node has left may wait for them.
- */
+/** Returns why an unused volume stays. The list and the prune both decide here. */
+async function whyKept(
+  volume: Volume,
+  leader: Pick<VolumeClaims, 'isMounted'> | undefined,
+  includesCopies = false,
+): Promise<'copy' | 'service' | undefined> {
+  if (!canBeMounted(volume)) return undefined;
+  if (isSavedCopy(volume) && !includesCopies) return 'copy';
+  // The swarm that the node has left may wait for all that a service has used.
+  return ((await leader?.isMounted(volume.name)) ?? volume.isOfService) ? 'service' : undefined;
+}
+
+/** Lists the complete volumes as they were before the leader was asked, because tasks may end meanwhile. */
+export async function listWithNeeds({ volumes, claims }: NodeVolumes) {
+  const all = volumes.list().filter((volume) => !isBeingReceived(volume));
+  const prunable = new Set(all.filter(volumes.isPrunable));
+  const names = all.filter(canBeMounted).map(({ name }) => name);
+  const mounted = names.length === 0 ? undefined : await claims?.mountedAmong(names);
+  const leader = claims && { isMounted: async (name: string) => mounted?.has(name) ?? true };
+  return Promise.all(
+    all.map(async (volume) => ({
+      volume,
+      isNeeded: mounted?.has(volume.name) ?? volume.isOfService === true,
+      isKept: !prunable.has(volume) || (await whyKept(volume, leader)) !== undefined,
+    })),
+  );
+}
+
+/** Removes unused volumes, except snapshots, former data and those that services mount. */
 export async function pruneVolumes(
   { volumes, claims }: NodeVolumes,
   selection: {
@@ -214,14 +230,9 @@ export async function pruneVolumes(
   const kept: string[] = [];
   const keptCopies: string[] = [];
   const isKept = async (volume: Volume): Promise<boolean> => {
-    if (!canBeMounted(volume)) return false;
-    if (isSavedCopy(volume) && selection.includesCopies !== true) {
-      keptCopies.push(volume.name);
-      return true;
-    }
-    const isNeeded = (await claims?.isMounted(volume.name)) ?? volume.isOfService === true;
-    if (isNeeded) kept.push(volume.name);
-    return isNeeded;
+    const reason = await whyKept(volume, claims, selection.includesCopies);
+    if (reason !== undefined) (reason === 'copy' ? keptCopies : kept).push(volume.name);
+    return reason !== undefined;
   };
   const before = volumes.list().filter(({ isOfService }) => isOfService === true);
   try {

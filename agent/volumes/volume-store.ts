@@ -73,6 +73,8 @@ export interface VolumeStore extends VolumeContent {
   remove(name: string, options: { readonly force: boolean }): Promise<void>;
   /** Removes unused volumes for which `matches` returns true: only anonymous ones, or all with `all`. */
   prune(options: Prune): Promise<PrunedVolumes>;
+  /** Reports whether nothing on this node keeps a prune from removing the volume. */
+  isPrunable(volume: Volume): boolean;
   /** Creates and mounts the volumes, and marks them as used until they are released. Returns the folders by target. */
   hold(
     user: VolumeUser,
@@ -226,16 +228,19 @@ async function removeAnonymous(
   }
 }
 
+function isPrunable(context: StoreContext, record: VolumeRecord): boolean {
+  const { name, mirrorCopyId, cover, taskId } = record;
+  if (mirrorCopyId !== undefined || (cover !== undefined && taskId !== '')) return false;
+  return !isUsed(context, name) && workOn(context, name) === undefined && !isBeingReceived(record);
+}
+
 async function prune(context: StoreContext, { all, matches, isKept }: Prune): Promise<PrunedVolumes> {
   const deleted: string[] = [];
   let reclaimedBytes = 0;
-  const isUnused = (record: VolumeRecord): boolean =>
-    !isUsed(context, record.name) && workOn(context, record.name) === undefined && !isBeingReceived(record);
   for (const name of [...context.records.keys()]) {
     await runSerially(context, name, async () => {
       const record = context.records.get(name);
-      if (record === undefined || record.mirrorCopyId !== undefined || !isUnused(record)) return;
-      if (record.cover !== undefined && record.taskId !== '') return;
+      if (record === undefined || !isPrunable(context, record)) return;
       const volume = show(context, record);
       if ((!all && !isAnonymous(record)) || !matches(volume) || (await isKept?.(volume))) return;
       try {
@@ -269,6 +274,7 @@ function methods(context: StoreContext): VolumeStore {
     },
     list: () => [...context.records.values()].map((record) => show(context, record)),
     inspect: (name) => show(context, find(context, name)),
+    isPrunable: (volume) => isPrunable(context, volume),
     isEmpty: context.disk.isEmpty,
     usedBytes: async (name) => (context.records.has(name) ? context.disk.usedBytes(name) : 0),
     remove: (name, { force }) =>

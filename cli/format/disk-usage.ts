@@ -14,7 +14,9 @@ interface UsageRow {
 export interface DiskUsage {
   readonly images: ImageDiskUsage;
   readonly containers: readonly Pick<LocalContainerMessage, 'state' | 'writableBytes'>[];
-  readonly volumes: readonly (Pick<VolumeMessage, 'usedBytes' | 'isNeeded'> & { readonly isUsed: boolean })[];
+  readonly volumes: readonly (Pick<VolumeMessage, 'usedBytes' | 'isNeeded' | 'isKept'> & {
+    readonly isUsed: boolean;
+  })[];
 }
 
 const LIVE: readonly LocalContainerMessage['state'][] = ['running', 'paused', 'restarting'];
@@ -70,7 +72,9 @@ export function formatDiskUsage({ images, containers, volumes }: DiskUsage, choi
       total: volumes.length,
       active: volumes.filter(({ isUsed }) => isUsed).length,
       sizeBytes: bytesOfVolumes(volumes),
-      reclaimableBytes: bytesOfVolumes(volumes.filter(({ isUsed, isNeeded }) => !isUsed && !isNeeded)),
+      reclaimableBytes: bytesOfVolumes(
+        volumes.filter(({ isUsed, isNeeded, isKept }) => !isUsed && !isNeeded && !isKept),
+      ),
     },
     {
       type: 'Build Cache',

@@ -9,9 +9,9 @@ import { timeText } from '../json/time-text.ts';
 import { invalidField } from '../swarm/field-values.ts';
 import { namePattern } from '../swarm/object-filters.ts';
 
-/** Reports whether nothing uses the volume, not even a service without tasks. */
-export function isDangling({ users, isNeeded }: VolumeMessage): boolean {
-  return users.length === 0 && isNeeded !== true;
+/** Reports whether a prune of all volumes would remove it. Earlier daemons lack `isKept`. */
+export function isDangling({ users, isNeeded, isKept }: VolumeMessage): boolean {
+  return users.length === 0 && isNeeded !== true && isKept !== true;
 }
 
 async function list({ query, call }: DockerRequest, { local }: NodeCalls): Promise<Answer> {
@@ -68,7 +68,7 @@ async function remove(request: DockerRequest, { local }: NodeCalls): Promise<Ans
       (volume) => volume.name === reference && volume.isNeeded === true && isOfCompose(request, volume),
     )
   ) {
-    throw failedPrecondition(`remove ${reference}: volume is in use by a service without tasks`, {
+    throw failedPrecondition(`remove ${reference}: volume is in use by a service`, {
       help: `to delete its data: skep volume rm ${reference}`,
     });
   }
