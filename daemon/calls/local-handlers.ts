@@ -16,6 +16,7 @@ import type { Listener, NodeInfo } from '../../proto/messages.ts';
 import type { Handlers } from '../../proto/rpc.ts';
 import type { localMethods } from '../../proto/services.ts';
 import { DOCKER_TLS_PORT, dockerAddressOf } from '../cluster/addresses.ts';
+import { newestKeptState } from '../cluster/disk-images.ts';
 import type { Membership } from '../cluster/membership.ts';
 import { DEFAULT_METRICS_PORT } from '../options/metrics-options.ts';
 import type { DaemonOptions } from '../options/options.ts';
@@ -79,6 +80,7 @@ async function describeNode(dependencies: LocalDependencies): Promise<NodeInfo> 
   const quorum = await active?.manager?.quorumInfo().catch(() => undefined);
   const encryption = engine.network.encryption()?.status();
   const disk = active?.agent.diskFault();
+  const keptStateFolder = active?.hasKeptState && !disk ? await newestKeptState(options.dataRoot) : undefined;
   const diskError = disk === undefined ? '' : `the disk of this node ${DISK_FAULT_TEXTS[disk.kind]}`;
   return {
     nodeId: active?.state.nodeId ?? '',
@@ -100,6 +102,7 @@ async function describeNode(dependencies: LocalDependencies): Promise<NodeInfo> 
     ...(active === null ? {} : { dataPathAddress: active.state.dataPathAddress }),
     listeners: { items: listenersOf(options) },
     healthPath: await engine.ingress.health.status(),
+    ...(keptStateFolder && { keptStateFolder }),
     ...(quorum === undefined ? {} : { quorum }),
     ...(encryption === undefined ? {} : { encryption }),
     ...(active?.manager && options.dockerTcp !== ''

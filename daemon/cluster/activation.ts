@@ -20,6 +20,7 @@ import {
   hasForgottenEntries,
   isOutdated,
   mayBeCopy,
+  newestKeptState,
   withCheckedRaftId,
   withConfirmedMachine,
 } from './disk-images.ts';
@@ -178,6 +179,7 @@ export async function activate(
   await requireFreeNodePorts(stored);
   const identities = createIdentityHolder(identity);
   const state = await withCheckedRaftId(context, stored, identities);
+  const hasKeptState = (await newestKeptState(options.dataRoot)) !== undefined;
   context.activatedAtMs = clock.nowMs();
   context.standing = mayBeCopy(state) ? 'unconfirmed' : 'node';
   const mayStart =
@@ -233,7 +235,7 @@ export async function activate(
       onSlowDisk: () => context.active?.manager?.compareDisks(),
       onRejected: (error) => noteRejection(context, error),
     });
-    context.active = { identities, secrets, renewal, manager, managerFailure, agent, state };
+    context.active = { identities, secrets, renewal, manager, managerFailure, agent, state, hasKeptState };
   } catch (thrown) {
     renewal.stop();
     await manager?.close();

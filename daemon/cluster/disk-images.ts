@@ -1,5 +1,6 @@
 // What a manager does whose disk may be a copy, or older than it was (docs/decisions/0058-disk-images.md).
 
+import { readdir } from 'node:fs/promises';
 import { networkInterfaces } from 'node:os';
 import { join } from 'node:path';
 import { DEFAULT_API_PORT } from '../../lib/defaults.ts';
@@ -23,9 +24,15 @@ const ASK_TIMEOUT_MS = 2_000;
 const ASK_AGAIN_MS = 300;
 const ELECTION_TIMEOUT_MS = 4_000;
 
-/** Returns where a manager keeps the data that it had before it joined again. */
+/** Returns where a node keeps the states that it has set aside, each in a folder named after the time. */
 export function outdatedFolder(dataRoot: string): string {
   return join(dataRoot, 'manager.outdated');
+}
+
+export async function newestKeptState(dataRoot: string): Promise<string | undefined> {
+  const names = await readdir(outdatedFolder(dataRoot)).catch(() => []);
+  const newest = names.sort().at(-1);
+  return newest && join(outdatedFolder(dataRoot), newest);
 }
 
 export function withConfirmedMachine(state: NodeState): NodeState {

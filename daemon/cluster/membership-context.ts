@@ -29,6 +29,8 @@ export interface ActiveMember {
   managerFailure: string;
   /** The last state of a manager that has failed, with the channels to which it reports that. */
   stoppedStore?: Pick<Store, 'view'> | undefined;
+  /** Whether a state was set aside. `skep info` reads the disk only then, because that may hang. */
+  hasKeptState: boolean;
   state: NodeState;
 }
 

@@ -1,16 +1,19 @@
-import { rename, rm } from 'node:fs/promises';
+import { mkdir, rename, rm } from 'node:fs/promises';
+import { join } from 'node:path';
 import { parseUnlockKey } from '../../lib/cluster/unlock-key.ts';
 import type { NodeRole } from '../../lib/domain/objects.ts';
 import { describeError, hasCode, SkepError } from '../../lib/errors.ts';
-import { nullIfMissing } from '../../platform/files.ts';
+import { timeStamp } from '../../lib/time/stamp.ts';
+import { pathExists, syncFolder } from '../../platform/files.ts';
 import { until } from '../../platform/until.ts';
 import { LOG_FORMAT } from '../../proto/log-format.ts';
 import type { JoinManagersResponse } from '../../proto/messages.ts';
 import { managersMethods } from '../../proto/services.ts';
 import { withAnyManager } from '../identity/ask-managers.ts';
+import { saveIdentity } from '../identity/identity-file.ts';
 import { isAdmittedManager, managersFor, raftAddressOf, startManagerOf } from './activation.ts';
 import { awaitsSession, hasLeaderElsewhere, isOutdated, outdatedFolder } from './disk-images.ts';
-import { type ManagerRole, managerFolder } from './manager-role.ts';
+import { type ManagerRole, managerFolder, raftFolder } from './manager-role.ts';
 import type { ActiveMember, MembershipContext } from './membership-context.ts';
 import { type NodeState, saveNodeState } from './node-state.ts';
 
@@ -150,12 +153,35 @@ async function admissionIfNeeded(
   }
   // The admission comes first: it proves that the others have a quorum without this data.
   const answer = await requestAdmission(active);
-  const keptIn = outdatedFolder(options.dataRoot);
-  await active.secrets.dropKeys();
-  await rm(keptIn, { recursive: true, force: true });
-  await nullIfMissing(rename(folder, keptIn));
-  log('warn', 'This manager has returned with an older disk, and joins as a new member.', { keptIn });
+  await setStateAside(context, active);
+  log('warn', 'This manager has returned with an older disk, and joins as a new member.');
   return answer;
+}
+
+/** Moves the data of a stopped manager away, with all that opens it. Its key file stays as locked as it was. */
+async function setStateAside(context: MembershipContext, active: ActiveMember): Promise<void> {
+  const {
+    options: { dataRoot },
+    clock,
+    log,
+  } = context;
+  const { identities, secrets } = active;
+  if (!(await pathExists(raftFolder(dataRoot)))) return secrets.dropKeys();
+  // After a crash, the manager must not start with an empty log.
+  const state = { ...active.state, outdatedRaftId: active.state.raftId };
+  await setState(context, active, state);
+  const folder = managerFolder(dataRoot);
+  const keys = secrets.keys();
+  if (keys !== null) await saveIdentity(folder, identities.current(), keys.current().identityKey);
+  // The other managers would demote the machine that opens it.
+  await saveNodeState(folder, { ...state, managers: [] });
+  await secrets.dropKeys();
+  const keptIn = join(outdatedFolder(dataRoot), timeStamp(clock.nowMs()));
+  await mkdir(outdatedFolder(dataRoot), { recursive: true, mode: 0o700 });
+  await rename(folder, keptIn);
+  active.hasKeptState = true;
+  await syncFolder(outdatedFolder(dataRoot));
+  log('warn', 'The state of this manager was set aside.', { keptIn });
 }
 
 /** Asks the managers in turn for a Raft ID. Throws the last error. */
@@ -178,15 +204,17 @@ async function stopManager(active: ActiveMember): Promise<void> {
   await manager?.close();
 }
 
-/** Stops the manager, and removes its data. */
+/** Stops the manager, and removes its data unless that may be newer than the state of the swarm. */
 async function dropManager(context: MembershipContext, active: ActiveMember): Promise<void> {
+  const node = active.agent.session.node();
   await stopManager(active);
   active.managerFailure = '';
   active.stoppedStore = undefined;
+  if (node === null || node.isLeftBehind === true) await setStateAside(context, active);
+  else await rm(outdatedFolder(context.options.dataRoot), { recursive: true, force: true });
   await active.secrets.dropKeys();
   await setState(context, active, { ...active.state, role: 'worker', raftId: 0, storeAddress: '' });
   await rm(managerFolder(context.options.dataRoot), { recursive: true, force: true });
-  await rm(outdatedFolder(context.options.dataRoot), { recursive: true, force: true });
   context.log('info', 'This node is a worker now.');
 }
 

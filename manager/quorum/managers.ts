@@ -151,7 +151,7 @@ async function assignRaftId(
 ): Promise<number> {
   let raftId = 0;
   await store.update((view) => {
-    const node = requireManagerNode(view, nodeId);
+    const { isLeftBehind: _, ...node } = requireManagerNode(view, nodeId);
     const cluster = requireCluster(view);
     const status = { address, leader: false, reachability: 'unknown' } as const;
     if (quorum === null) {

@@ -73,6 +73,6 @@ describe('the disk image of a manager', { skip }, () => {
     await awaitOutput('h3', ['service', 'ls'], /web/);
     // A leader that was elected meanwhile just sends the missing entries.
     if ((await raftIdIn(dataOf('h3'))) !== (await raftIdIn(image())))
-      await access(join(dataOf('h3'), 'manager.outdated', 'raft'));
+      await access(join(dataOf('h3'), 'manager.outdated'));
   });
 });

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { copyFile, readFile, stat, writeFile } from 'node:fs/promises';
+import { copyFile, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { hostPaths } from '../../playground/core/names.ts';
@@ -139,6 +139,27 @@ describe('a swarm with autolock and backups', { skip }, () => {
       const listed = await requireSkep(cluster, 'h1', 'node', 'ls');
       return /h3 +Ready/.test(listed) ? '' : listed;
     });
+  });
+
+  it('keeps the state of such a manager so that it can be opened', async () => {
+    let kept = '';
+    await eventually('h3 says where its state is', async () => {
+      const { stdout, stderr } = await skep(cluster, 'h3', 'info');
+      kept = /manager\.outdated\/[\d-]+/.exec(stderr)?.[0] ?? '';
+      return kept === '' ? stdout : '';
+    });
+    await killDaemon(cluster.name, 'h3', { hold: true });
+    await rename(dataOf('h3', kept), dataOf('h3', 'manager'));
+    for (const name of ['node.json', 'certificates']) {
+      await rm(dataOf('h3', name), { recursive: true });
+      await rename(dataOf('h3', `manager/${name}`), dataOf('h3', name));
+    }
+    await releaseDaemon(cluster.name, 'h3');
+    await requireSkep(cluster, 'h3', 'swarm', 'init', '--force-new-cluster');
+    assert.match(await requireSkep(cluster, 'h3', 'service', 'ls'), /web/);
+    assert.doesNotMatch(await requireSkep(cluster, 'h3', 'network', 'ls'), /alone/);
+    await requireSkep(cluster, 'h3', 'swarm', 'snapshot', 'save', `${DATA}/kept.backup`);
+    await killDaemon(cluster.name, 'h3', { hold: true });
   });
 
   it('accepts a former manager again after that manager left the old swarm', async () => {

@@ -205,6 +205,7 @@ const VOLUMES = 'volumes';
 /** Skep's files in the data directory; others are left alone. */
 const SKEP_FILES: readonly string[] = [
   VOLUMES,
+  'manager.outdated',
   ...'audit build certificates containers containers.local image manager networks node.json probe probe.new reserve skepd.lock worker'.split(
     ' ',
   ),

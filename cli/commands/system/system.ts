@@ -149,6 +149,11 @@ async function info(context: Context, format: string | undefined): Promise<void>
   context.terminal.writeOut(`${lines.join('\n')}\n`);
   const managers = managerCountWarning(answer.managers.length);
   if (managers !== undefined) context.terminal.writeError(`WARNING: ${managers}\n`);
+  if (answer.keptStateFolder !== undefined) {
+    context.terminal.writeError(
+      `WARNING: ${answer.keptStateFolder} has the state and secrets that this node had as a manager; delete it if the swarm lacks nothing (docs/operate/managers.md)\n`,
+    );
+  }
   if (isRemote(context.host())) return;
   for (const warning of await hostWarnings(answer)) context.terminal.writeError(`WARNING: ${warning}\n`);
 }

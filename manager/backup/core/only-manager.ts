@@ -102,14 +102,16 @@ function isManager({ spec, manager }: Node): boolean {
   return spec.role === 'manager' || manager !== undefined;
 }
 
+/** Also a worker is left behind, because it may have been promoted after this state. */
 function asWorker({ manager: _, ...node }: Node): Node {
-  return { ...node, spec: { ...node.spec, role: 'worker' }, status: unknownStatus(node) };
+  return { ...node, spec: { ...node.spec, role: 'worker' }, status: unknownStatus(node), isLeftBehind: true };
 }
 
 function asOnlyManager(node: Node | undefined, self: OnlyManager, raftId: number): Node {
   const { nodeId, endpoints, certificateExpiresAtMs } = self;
   const spec = { role: 'manager', availability: 'active' } as const;
-  const base = node ?? newNode(nodeId, spec, certificateExpiresAtMs, RESTORED_MESSAGE);
+  const { isLeftBehind: _, ...base } =
+    node ?? newNode(nodeId, spec, certificateExpiresAtMs, RESTORED_MESSAGE);
   const manager: ManagerStatus = {
     raftId,
     address: endpoints.address,

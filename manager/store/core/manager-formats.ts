@@ -160,6 +160,7 @@ const FIFTH_FIELDS: FieldPaths = {
     ['status', 'isRelayed'],
     ['reconnectedAtMs'],
     ['knownAddresses'],
+    ['isLeftBehind'],
     ['description', 'unreached'],
     ['description', 'runId'],
     ['description', 'images', 'runsTraefik'],
