@@ -31,7 +31,7 @@ import { decideSchedules } from './orchestrator/schedules.ts';
 import { decideStacks } from './orchestrator/stacks.ts';
 import { decideStandIns } from './orchestrator/stand-ins.ts';
 import { decideBackups } from './orchestrator/volume-backups.ts';
-import { decideHolds, decideTaskVolumes, decideVolumes } from './orchestrator/volumes.ts';
+import { decideDoubts, decideHolds, decideTaskVolumes, decideVolumes } from './orchestrator/volumes.ts';
 import { withCheckedChanges } from './rules/check/refused-decisions.ts';
 import { refusalsWithoutVolumes } from './scheduler/explanation.ts';
 import { planRebalance } from './scheduler/rebalance-plan.ts';
@@ -59,6 +59,7 @@ export const CONTROLLERS: readonly Controller[] = [
   { name: 'future-times', decide: decideFutureTimes },
   { name: 'addresses', decide: decideAddresses },
   { name: 'orphans', decide: decideOrphans },
+  { name: 'doubts', decide: decideDoubts },
   { name: 'volumes', decide: decideVolumes },
   { name: 'mirrors', decide: mirrorsBy(refusalsWithoutVolumes) },
   { name: 'holds', decide: decideHolds },

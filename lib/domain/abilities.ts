@@ -54,6 +54,7 @@ export const ABILITIES = {
   hostFolders: 9,
   imagePlatforms: 9,
   knownAddresses: 9,
+  comparedFolders: 9,
   imageProofs: 9,
   boundNames: 9,
   innerFolders: 9,

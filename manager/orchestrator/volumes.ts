@@ -10,15 +10,19 @@ import { specsInUse } from '../../lib/services/references.ts';
 import { isJob } from '../../lib/services/service-mode.ts';
 import { copiesInUse, isUsingVolumes } from '../../lib/services/task-volumes.ts';
 import { isFolderMount, namedMounts, ownVolumeNames } from '../../lib/services/volume-mounts.ts';
+import { DAY_MS } from '../../lib/text/units.ts';
 import { handedOver, nodeVolumeOf } from '../rules/volumes/node-volumes.ts';
 import { stopReasonOf } from '../rules/volumes/volume-holds.ts';
 import {
+  absenceOn,
   countsAsRemovedAtMs,
+  hasNewerFolder,
   holdersOf,
+  isInDoubt,
   isOnOwnDisk,
   isOnStorage,
   newVolume,
-  nodeBehindDoubt,
+  nodeWithNewerFolder,
   oneNodeVolumes,
   twinNodeOf,
   whyLost,
@@ -55,10 +59,6 @@ export const decideVolumes: Decide = (view, { nowMs }, focus) => {
   const [servicesOf, tasksOf] = [createMountLookup(view), createTaskLookup(view)];
   for (const volume of view.volumes.values()) {
     if (isFull(pass)) break;
-    if (volume.knownIdentities?.length && nodeBehindDoubt(view, volume) === undefined) {
-      put(pass, withoutDoubt(volume));
-      continue;
-    }
     if (volume.spec.scope !== 'one-node' || volume.move !== undefined || volume.mirror !== undefined)
       continue;
     const twin =
@@ -81,6 +81,33 @@ export const decideVolumes: Decide = (view, { nowMs }, focus) => {
   for (const name of untrackedNames(view, focus)) {
     const volume = trackedVolume(view, name, nowMs);
     if (volume !== undefined) put(pass, volume);
+  }
+  return toDecision(pass);
+};
+
+/** The machines that an old state does not know have to join again, and may bring newer folders too. */
+const REJOIN_MS = 7 * DAY_MS;
+
+/** After a rescue, compares the folders of each node once, whenever it connects. It gets later ones from this swarm. */
+export const decideDoubts: Decide = (view, { nowMs }) => {
+  const pass = createPass();
+  const doubted = [...view.volumes.values()].filter(isInDoubt);
+  if (doubted.length === 0 || !managersHave(view, 'comparedFolders')) return toDecision(pass);
+  const open = [...view.nodes.values()].filter((node) => node.areFoldersCompared !== true);
+  for (const node of open) {
+    const mayBeNewer = (volume: Volume) =>
+      hasNewerFolder(node, volume) ||
+      (node.id !== volume.nodeId && !volume.mirror && absenceOn(node, volume.id) !== undefined);
+    if (!isFull(pass) && node.status.state === 'ready' && !doubted.some(mayBeNewer))
+      put(pass, { ...node, areFoldersCompared: true });
+  }
+  if (open.some((node) => node.areFoldersCompared === false)) return toDecision(pass);
+  for (const volume of doubted) {
+    if (isFull(pass)) break;
+    const { doubtUntilMs } = volume;
+    if (doubtUntilMs === undefined) put(pass, { ...volume, doubtUntilMs: nowMs + REJOIN_MS });
+    else if (nowMs < doubtUntilMs) wakeAt(pass, doubtUntilMs);
+    else if (nodeWithNewerFolder(view, volume) === undefined) put(pass, withoutDoubt(volume));
   }
   return toDecision(pass);
 };

@@ -1,15 +1,12 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { Node, ServiceSpec } from '../../lib/domain/objects.ts';
+import type { ServiceSpec } from '../../lib/domain/objects.ts';
 import { mayMount } from '../../lib/services/volume-mounts.ts';
 import { planUpgrade } from '../../lib/upgrade/upgrade-plan.ts';
-import { changesForOnlyManager } from '../../manager/backup/core/only-manager.ts';
 import { beginSwitch, moveDelayOf } from '../../manager/operations/volumes/core/move-step.ts';
 import { startHolds } from '../../manager/operations/volumes/holds.ts';
-import { withWaitingReason } from '../../manager/rules/services/dependency-rules.ts';
 import { removeNodeRule, updateNodeRule } from '../../manager/rules/swarm/node-rules.ts';
 import {
-  claimVolumesRule,
   planRemoval,
   releaseVolumeRule,
   replaceFolderRule,
@@ -19,58 +16,8 @@ import { createVolumeRule, listClusterVolumes } from '../../manager/rules/volume
 import type { Store } from '../../manager/store/store.ts';
 import { systemClock } from '../../platform/system-clock.ts';
 import { LOG_FORMAT } from '../../proto/log-format.ts';
+import { claim, reasons, report, type Swarm, withDatabase, worker } from './database-swarm.ts';
 import { createSwarm, host, mounting } from './volume-swarm.ts';
-
-type Swarm = ReturnType<typeof createSwarm>;
-
-/** Returns a worker that reports folders, by name with their identity. */
-function worker(
-  id: string,
-  identities: Record<string, string> = {},
-  onStorage: readonly string[] = [],
-): Node {
-  const { spec, description, ...node } = host(id, Object.keys(identities));
-  assert.ok(description !== undefined);
-  return {
-    ...node,
-    spec: { ...spec, role: 'worker' },
-    description: { ...description, volumeDetails: { identities, onStorage } },
-  };
-}
-
-function report(swarm: Swarm, node: Node): void {
-  swarm.plane.apply([{ kind: 'put', object: node }]);
-  swarm.agents.run(10_000);
-}
-
-function wantedTasks({ plane: { view } }: Swarm) {
-  return [...view.tasks.values()].filter(({ desiredState }) => ['READY', 'RUNNING'].includes(desiredState));
-}
-
-function reasons(swarm: Swarm): string {
-  return wantedTasks(swarm)
-    .map(withWaitingReason(swarm.plane.view))
-    .map(({ status }) => status.error)
-    .join('\n');
-}
-
-function claim(swarm: Swarm, nodeId: string, identity: string): string | undefined {
-  const taskId = wantedTasks(swarm).find((task) => task.nodeId === nodeId)?.id ?? '';
-  const { changes, result } = claimVolumesRule(swarm.plane.view, nodeId, {
-    taskId,
-    identities: { data: identity },
-  });
-  swarm.plane.apply(changes);
-  return result;
-}
-
-/** Returns a swarm whose service `db` runs on h2, with the folder `first`. */
-function withDatabase(changes: Partial<ServiceSpec> = {}): Swarm {
-  const swarm = createSwarm([host('h1'), worker('h2', { data: 'first' }), worker('h3')]);
-  swarm.create(mounting('db', changes));
-  assert.equal(claim(swarm, 'h2', 'first'), undefined);
-  return swarm;
-}
 
 function removeNode(swarm: Swarm, id: string, force: boolean): readonly string[] {
   const { changes, result } = removeNodeRule(swarm.plane.view, id, force, 0);
@@ -118,50 +65,6 @@ describe('the identity of a volume', () => {
     swarm.setState('h3', 'down');
     swarm.setState('h2', 'down');
     assert.throws(() => removeNode(swarm, 'h2', false), /only copy of volume data/);
-  });
-});
-
-describe('a volume after the managers continued from an old state', () => {
-  function rescued(): Swarm {
-    const swarm = withDatabase();
-    report(swarm, worker('h3', { data: 'abandoned' }));
-    const endpoints = { address: 'h1:2377', raftAddress: 'h1:2378' };
-    swarm.plane.apply(
-      changesForOnlyManager(swarm.plane.view, { nodeId: 'h1', endpoints, certificateExpiresAtMs: 0 }),
-    );
-    report(swarm, host('h1'));
-    report(swarm, worker('h2', { data: 'first' }));
-    assert.match(claim(swarm, 'h2', 'first') ?? '', /h3 may have newer data/);
-    return swarm;
-  }
-
-  it('waits for a choice if another node got it since', () => {
-    const swarm = rescued();
-    report(swarm, worker('h3', { data: 'restored' }));
-    assert.match(claim(swarm, 'h2', 'first') ?? '', /h3 may have newer data/);
-    assert.match(reasons(swarm), /skep volume adopt data --node h3/);
-  });
-
-  it('continues beside folders that the state knows, and then ignores new ones', () => {
-    const swarm = rescued();
-    for (const data of ['abandoned', 'later']) {
-      report(swarm, worker('h3', { data }));
-      assert.equal(claim(swarm, 'h2', 'first'), undefined);
-    }
-  });
-
-  it('waits for a node that is only late for the new leader', () => {
-    const swarm = rescued();
-    const late = worker('h3', { data: 'abandoned' });
-    report(swarm, { ...late, status: { ...late.status, state: 'disconnected' } });
-    report(swarm, worker('h3', { data: 'restored' }));
-    assert.match(claim(swarm, 'h2', 'first') ?? '', /h3 may have newer data/);
-  });
-
-  it('does not wait for a node that is down', () => {
-    const swarm = rescued();
-    swarm.setState('h3', 'down');
-    assert.equal(claim(swarm, 'h2', 'first'), undefined);
   });
 });
 

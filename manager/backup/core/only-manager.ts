@@ -104,7 +104,13 @@ function isManager({ spec, manager }: Node): boolean {
 
 /** Also a worker is left behind, because it may have been promoted after this state. */
 function asWorker({ manager: _, ...node }: Node): Node {
-  return { ...node, spec: { ...node.spec, role: 'worker' }, status: unknownStatus(node), isLeftBehind: true };
+  return {
+    ...node,
+    spec: { ...node.spec, role: 'worker' },
+    status: unknownStatus(node),
+    isLeftBehind: true,
+    areFoldersCompared: false,
+  };
 }
 
 function asOnlyManager(node: Node | undefined, self: OnlyManager, raftId: number): Node {
@@ -123,6 +129,7 @@ function asOnlyManager(node: Node | undefined, self: OnlyManager, raftId: number
     ...base,
     spec: { ...base.spec, role: 'manager' },
     status: unknownStatus(base),
+    areFoldersCompared: false,
     manager,
     certificateExpiresAtMs,
   };

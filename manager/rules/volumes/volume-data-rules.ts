@@ -30,6 +30,7 @@ import {
   identityOn,
   newVolume,
   nodeBehindDoubt,
+  nodeWithNewerFolder,
   oneNodeVolumes,
   waysOut,
   whyLost,
@@ -274,8 +275,12 @@ export function replaceFolderRule(view: StoreView, folder: NewFolder): readonly 
       help: `the services continue there; to use the new folder all the same: skep volume adopt ${name} --node NODE --stop`,
     });
   }
+  const isConfirmed = identity === volume.identity && nodeWithNewerFolder(view, volume) !== undefined;
   const { lineage: _, ...withoutLineage } = volume;
   return [
-    { kind: 'put', object: withFolder(withoutDoubt(isSameData ? volume : withoutLineage), nodeId, identity) },
+    {
+      kind: 'put',
+      object: withFolder(withoutDoubt(isSameData || isConfirmed ? volume : withoutLineage), nodeId, identity),
+    },
   ];
 }

@@ -140,37 +140,46 @@ export function absenceOn({ description }: Node, name: string): string | undefin
 
 /** Marks a record from a state that may be old. Replicated volumes and moves ask their nodes anyway. */
 export function withDoubt({ nodes }: Nodes, volume: Volume): Volume {
-  const { id, identity, isOfNode, move, mirror } = volume;
-  if (identity === undefined || isOfNode || move || mirror || isInDoubt(volume)) return volume;
-  const reported = [...nodes.values()].flatMap((node) => identityOn(node, id) ?? []);
-  return { ...volume, knownIdentities: [...new Set([identity, ...reported])] };
+  const { id, identity, isOfNode, move, mirror, knownIdentities = [] } = volume;
+  if (identity === undefined || isOfNode || move || mirror) return volume;
+  const reported = [...nodes.values()]
+    .filter((node) => !isInDoubt(volume) || node.areFoldersCompared === true)
+    .flatMap((node) => identityOn(node, id) ?? []);
+  return {
+    ...withoutDoubt(volume),
+    knownIdentities: [...new Set([identity, ...knownIdentities, ...reported])],
+  };
 }
 
-export function withoutDoubt({ knownIdentities: _, ...volume }: Volume): Volume {
+export function withoutDoubt({ knownIdentities: _, doubtUntilMs: _untilMs, ...volume }: Volume): Volume {
   return volume;
 }
 
-/** The doubt ends with the folder that it was about. */
-function isInDoubt({ identity, knownIdentities = [] }: Volume): boolean {
-  return identity !== undefined && knownIdentities.includes(identity);
+export function isInDoubt({ knownIdentities = [] }: Volume): boolean {
+  return knownIdentities.length > 0;
 }
 
-/** Returns a node whose folder became the volume of a service after the state that the record is from. */
-function nodeWithNewerFolder(view: Nodes, volume: Volume): Node | undefined {
-  if (!isInDoubt(volume) || volume.move || volume.mirror) return undefined;
-  return holdersOf(view, volume.id).find((node) => {
-    const identity = identityOn(node, volume.id);
-    return node.id !== volume.nodeId && identity !== undefined && !volume.knownIdentities?.includes(identity);
-  });
+/** Reports whether the node's folder became the volume of a service after the state that the record is from. */
+export function hasNewerFolder(node: Node, volume: Volume): boolean {
+  if (node.areFoldersCompared === true || node.id === volume.nodeId || volume.mirror) return false;
+  const identity = identityOn(node, volume.id);
+  if (identity === undefined || identity === volume.identity) return false;
+  return (
+    !volume.knownIdentities?.includes(identity) && node.description?.volumes?.includes(volume.id) === true
+  );
 }
 
-/** Returns a node that has a newer folder than the record names, or has yet to tell. */
+export function nodeWithNewerFolder({ nodes }: Nodes, volume: Volume): Node | undefined {
+  if (!isInDoubt(volume) || volume.move) return undefined;
+  return [...nodes.values()].find((node) => hasNewerFolder(node, volume));
+}
+
+/** Returns a node that has a newer folder than the record names, or is about to tell. */
 export function nodeBehindDoubt(view: Nodes, volume: Volume): Node | undefined {
   if (!isInDoubt(volume)) return undefined;
-  return (
-    nodeWithNewerFolder(view, volume) ??
-    [...view.nodes.values()].find((node) => node.status.state !== 'ready' && !isSilent(node))
-  );
+  const isAwaited = (node: Node) =>
+    node.areFoldersCompared === false && node.status.state !== 'ready' && !isSilent(node);
+  return nodeWithNewerFolder(view, volume) ?? [...view.nodes.values()].find(isAwaited);
 }
 
 function whyCopiesLost({ nodes }: Nodes, mirror: Mirror): string | undefined {

@@ -41,10 +41,12 @@ import {
   isOnStorage,
   mayBeShared,
   newVolume,
+  nodeWithNewerFolder,
   oneNodeVolumes,
   twinNodeOf,
   waysOut,
   whyLost,
+  withoutDoubt,
 } from './volume-places.ts';
 import {
   createMountLookup,
@@ -356,8 +358,10 @@ export function onlyCopies(
   const add = (nodeId: string, name: string) =>
     found.set(nodeId, (found.get(nodeId) ?? new Set<string>()).add(name));
   for (const volume of view.volumes.values()) {
-    const hasData = volume.nodeId !== '' && whyLost(view, volume) === undefined;
+    const hasData = volume.nodeId !== '' && whyLost(view, withoutDoubt(volume)) === undefined;
     const { name } = volume.spec;
+    const newer = nodeWithNewerFolder(view, volume);
+    if (newer !== undefined) add(newer.id, name);
     const isNeeded = volume.isOfNode !== true || servicesOf(name).length > 0;
     if (hasData && isNeeded && !hasJoinedAgain(view, volume)) add(volume.nodeId, name);
     const { secondary } = volume.mirror?.plan ?? {};

@@ -161,6 +161,7 @@ const FIFTH_FIELDS: FieldPaths = {
     ['reconnectedAtMs'],
     ['knownAddresses'],
     ['isLeftBehind'],
+    ['areFoldersCompared'],
     ['description', 'unreached'],
     ['description', 'runId'],
     ['description', 'images', 'runsTraefik'],
@@ -188,7 +189,7 @@ const FIFTH_FIELDS: FieldPaths = {
   // Not `admission`, which only exists after `limitedStacks`. Without it, no task of those stacks would start.
   task: [['status', 'container', 'wasNodeFull'], ['unprovenImages']],
   // Not those of replicated volumes, which earlier managers prevent. Without them, a volume would have one copy.
-  volume: [['bindsSlots'], ['keptFor'], ['knownIdentities']],
+  volume: [['bindsSlots'], ['keptFor'], ['knownIdentities'], ['doubtUntilMs']],
   secret: [['restoredId'], ['isHeld']],
   config: [['restoredId'], ['isHeld']],
   alert: [['cover']],
