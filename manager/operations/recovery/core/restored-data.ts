@@ -22,6 +22,7 @@ import {
   holdersOf,
   identityOn,
   isOnOwnDisk,
+  mayBeShared,
   newVolume,
   whyLost,
 } from '../../../rules/volumes/volume-places.ts';
@@ -176,8 +177,13 @@ function byUse(
   return parts.toSorted((left, right) => rankOf(right) - rankOf(left) || right.totalBytes - left.totalBytes);
 }
 
+/** Returns the end of the identity that any restore gives to this copy. */
+function copyMarkOf(part: SavedVolume, node: Node): string {
+  return `-${node.id.slice(0, 8)}-${part.snapshotId.slice(0, 8)}`;
+}
+
 function identityOf({ restore }: Restoring, part: SavedVolume, node: Node): string {
-  return [restore.id, node.id.slice(0, 8), part.snapshotId.slice(0, 8)].join('-');
+  return restore.id + copyMarkOf(part, node);
 }
 
 /** Binds the volumes of slots in a backup of an earlier release, as an upgrade of that swarm would have. */
@@ -285,6 +291,29 @@ function requireStorageFolders({ view, contents, restore }: Restoring, nodes: No
   }
 }
 
+/** A folder that a service has used, but that is not the one in the backup, may have been given up long before. */
+function requireSavedFolder(
+  restoring: Restoring,
+  { name, record }: MountedVolume,
+  parts: readonly SavedVolume[],
+): void {
+  if (record?.identity === undefined || restoring.restore.choices.emptyVolumes.includes(name)) return;
+  const other = existingPlaces(restoring, name).find((node) => {
+    const identity = identityOn(node, name);
+    if (identity === undefined || identity === record.identity || mayBeShared(node, name)) return false;
+    return !parts.some((part) => part.isBound && identity.endsWith(copyMarkOf(part, node)));
+  });
+  if (other === undefined) return;
+  const host = nodeName(other);
+  const choose = restoring.view.volumes.get(name)?.nodeId ? 'adopt' : 'create';
+  throw failedPrecondition(
+    `volume ${name} on ${host} is not the folder that its services had at the time of the backup, and may be older`,
+    {
+      help: `first choose the folder to keep with skep volume ${choose} ${name} --node NODE, or delete this one with skep volume rm ${name} --node ${host}`,
+    },
+  );
+}
+
 function planVolume(
   restoring: Restoring,
   nodes: NodeMap,
@@ -310,6 +339,8 @@ function planVolume(
     if (!hasData) requireOnAllNodes(restoring, volume);
     const stored = restoring.view.volumes.get(name);
     const isKnown = stored !== undefined && whyLost(restoring.view, stored) === undefined;
+    if (boundNodeOf(volume) !== '' && !(isKnown && stored.nodeId !== ''))
+      requireSavedFolder(restoring, volume, parts);
     // The nodes that lack their own folder still get it.
     const isPerNode =
       boundNodeOf(volume) === '' && !(isKnown && stored.nodeId !== '') && !emptyVolumes.includes(name);

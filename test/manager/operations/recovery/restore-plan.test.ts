@@ -160,6 +160,19 @@ describe('the volumes of a restore', () => {
     assert.deepEqual([kept.volumes, restored(kept, 'volume')], [[], []]);
   });
 
+  it('are not left out for a folder that another one may have replaced', () => {
+    const saved = [...OLD, host('a', ['db']), bound('db', 'a'), app('db', ['db'])];
+    const keep = (...present: StoreObject[]) => plan(saved, [...NEW, ...present], { keepsVolumes: true });
+    assert.throws(() => keep(host('a'), host('b', ['db'])), /volume db on b is not the folder/);
+    assert.throws(() => keep(host('a', ['db']), host('b', ['db'])), /volume db on b is not the folder/);
+    assert.match(notes(keep(host('a', ['db']))), /stays as it is on a/);
+    assert.match(notes(keep(host('b', ['db']), bound('db', 'b'))), /stays as it is on b/);
+    for (const identities of [{}, { db: 'cancelled-b-a' }]) {
+      const prepared = host('b', ['db'], { description: { volumeDetails: { identities, onStorage: [] } } });
+      assert.match(notes(keep(prepared)), /stays as it is on b/);
+    }
+  });
+
   it('still go to the nodes that lack their own, when others keep theirs', () => {
     const global = [
       ...OLD,
