@@ -175,6 +175,11 @@ export function createVolumeMoves(options: VolumeMovesOptions): VolumeMoves {
       });
     }
     if (!exclusive) await programs.requireCopyPrograms(nodeName);
+    const [container] = exclusive ? [] : volumes.standaloneUsers(name);
+    if (container !== undefined)
+      throw failedPrecondition(
+        `volume ${name} is in use by container ${container}, which cannot move with it; first remove that on ${nodeName}`,
+      );
     const [outside] = exclusive ? [] : await volumes.pathsOutside(name);
     if (outside !== undefined)
       throw failedPrecondition(

@@ -6,6 +6,7 @@ import type { Log } from '../../lib/seams.ts';
 import { requireLabels, requireVolumeName } from '../../lib/text/names.ts';
 import { LOCAL_DRIVER, validateVolumeDriver } from '../../lib/validation/volume-driver.ts';
 import { systemRandom } from '../../platform/system-clock.ts';
+import { isLocalContainerId } from '../containers/core/container-ids.ts';
 import { copyUp } from './copy-up.ts';
 import type { InnerFolder } from './core/cover.ts';
 import {
@@ -97,6 +98,8 @@ export interface VolumeStore extends VolumeContent {
   recheck(): Promise<void>;
   /** Returns the users of a volume whose containers were told to stop, and have not ended yet. */
   stoppingUsers(name: string): readonly VolumeUser[];
+  /** Returns the names of the standalone containers that have a volume. */
+  standaloneUsers(name: string): readonly string[];
   /** Returns the IDs of the containers that have a volume. */
   userIds(name: string): readonly string[];
   /** Calls the listener for each created or removed volume. */
@@ -322,6 +325,8 @@ function methods(context: StoreContext): VolumeStore {
     uncover: (folders) => uncoverFolders(context, folders),
     recheck: () => recheckAll(context),
     stoppingUsers: (name) => usersOf(context, name).filter(({ isStopping }) => isStopping?.() === true),
+    standaloneUsers: (name) =>
+      usersOf(context, name).flatMap((user) => (isLocalContainerId(user.taskId) ? user.name : [])),
     userIds: (name) => usersOf(context, name).map(({ taskId }) => taskId),
     ...volumeContent(context),
     onChange: context.listeners.add,

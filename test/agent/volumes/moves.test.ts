@@ -122,6 +122,16 @@ describe('copying a volume to another node', { skip: reasonToSkip() }, () => {
     assert.deepEqual(nodes.from.inspect('data').users, []);
   });
 
+  it('fails before the tasks stop if a container of the node has the volume', async (test) => {
+    const { nodes } = await openNodes(test);
+    await nodes.from.hold(
+      { taskId: 'a'.repeat(64), name: 'shell' },
+      [wanted('data', { copiesImage: false })],
+      [],
+    );
+    await assert.rejects(nodes.copy('data'), refusal('FAILED_PRECONDITION', /in use by container shell/));
+  });
+
   it('does not replace another volume with the same name', async (test) => {
     const { nodes } = await openNodes(test);
     const { mountpoint } = await nodes.to.create({ name: 'data', driver: '', labels: {} });
