@@ -2,13 +2,15 @@
 
 import { STATE_PATH } from '../../../lib/backups/snapshots.ts';
 import type { Verification } from '../../../lib/domain/objects.ts';
-import { describeError, type ErrorCode, hasCode } from '../../../lib/errors.ts';
+import { describeError, type ErrorCode, hasCode, SkepError } from '../../../lib/errors.ts';
 import { ownEntry } from '../../../lib/same-data.ts';
-import type { Storage } from '../../../proto/backup-messages.ts';
+import type { RestoreOrder, Storage } from '../../../proto/backup-messages.ts';
+import { volumeCopiesMethods } from '../../../proto/services.ts';
 import { lastGoodOf, recoveryOf } from '../../rules/swarm/recovery.ts';
 import { backupsOf, earlierPlaceOf } from '../../rules/volumes/backup-access.ts';
 import { verificationRule } from '../../rules/volumes/verification.ts';
 import type { StoreView } from '../../store/store.ts';
+import { type CalledNode, callNode, resultOf } from '../call-node.ts';
 import type { VolumeControlOptions } from './volume-operations.ts';
 
 /** Other errors are about the request or the node, and say nothing about the backups. */
@@ -76,5 +78,26 @@ export async function* fromOwnOrSwarm<Item>(
       .sort((left, right) => (lastGoodOf(right)?.endedAtMs ?? 0) - (lastGoodOf(left)?.endedAtMs ?? 0));
     if (!hasCode(thrown, 'NOT_FOUND') || !own || lastGoodOf(own) || !ofSwarm) throw thrown;
     yield* fromPresentOrEarlier(view, { volume, to: `${ofSwarm.spec.to}/_swarm/volumes` }, read);
+  }
+}
+
+/** Throws if the storage lacks the backup, so that no service is stopped for nothing. */
+export async function requireBackup(node: CalledNode, { storage, backupId }: RestoreOrder): Promise<void> {
+  if (storage === undefined) return;
+  for await (const { backups } of callNode(node, volumeCopiesMethods.findBackups, storage)) {
+    if (backups.some(({ id }) => id.startsWith(backupId))) return;
+  }
+  const wanted = backupId === '' ? 'backup' : `backup ${backupId}`;
+  throw new SkepError('NOT_FOUND', `there is no ${wanted} of volume ${storage.volume} in ${storage.to}`, {
+    help: `skep volume backup ls ${storage.volume} lists the backups`,
+  });
+}
+
+/** Other failures are left to the restore itself, and nodes with an earlier version lack the call. */
+export async function requireRoom(node: CalledNode, order: RestoreOrder): Promise<void> {
+  try {
+    await resultOf(callNode(node, volumeCopiesMethods.checkRestore, order));
+  } catch (thrown) {
+    if (hasCode(thrown, 'RESOURCE_EXHAUSTED') || node.signal.aborted) throw thrown;
   }
 }

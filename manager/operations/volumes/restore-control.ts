@@ -38,9 +38,8 @@ import type { StoreView } from '../../store/store.ts';
 import { askNode, type CalledNode, callNode } from '../call-node.ts';
 import type { Stopping } from './holds.ts';
 import { chooseNewest } from './newest-backup.ts';
-import { fromOwnOrSwarm, withStoredResult } from './reading-backups.ts';
+import { fromOwnOrSwarm, requireBackup, requireRoom, withStoredResult } from './reading-backups.ts';
 import { adoptAfterRestore, withNodeAccess } from './repository-keys.ts';
-import { requireBackup, requireRoom } from './restore-checks.ts';
 import { identifyFolder } from './volume-broker.ts';
 import type { VolumeControlOptions } from './volume-operations.ts';
 
