@@ -45,7 +45,7 @@ interface OpenPort {
   readonly remedy?: string;
 }
 
-const DATABASES: ReadonlyMap<number, string> = new Map([
+export const DATABASES: ReadonlyMap<number, string> = new Map([
   [1433, 'SQL Server'],
   [2379, 'etcd'],
   [3306, 'MySQL'],

@@ -48,6 +48,9 @@ export const KEEP_PREFIX = 'skep.keep.';
 /** Marks a job that is stopped because its version has already run. */
 export const FINISHED_LABEL = `${KEEP_PREFIX}finished`;
 
+/** `true`, or the names of the services beside which this one may write to the same files, with commas. */
+export const SHARES_FILES_LABEL = 'skep.shares-files';
+
 /** Marks all that a migration from Docker creates or changes, in both swarms. */
 export const MIGRATION_LABEL = 'skep.migration';
 /** Its value on the services in Skep, in the last step before they get their final version. */

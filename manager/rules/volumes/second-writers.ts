@@ -2,19 +2,26 @@
 // services that one file names may share files, and so may different programs from separate files.
 
 import type { ContainerSpec } from '../../../lib/domain/container-spec.ts';
-import { isTerminal, type Service, type ServiceSpec, type StackCalls } from '../../../lib/domain/objects.ts';
+import {
+  isTerminal,
+  type NodeImage,
+  type Service,
+  type ServiceSpec,
+  type StackCalls,
+} from '../../../lib/domain/objects.ts';
 import { failedPrecondition } from '../../../lib/errors.ts';
+import { DATABASES } from '../../../lib/host-check/exposure-check.ts';
 import { parseReferenceOrNull } from '../../../lib/images/image-reference.ts';
 import { nodeMatches, parseConstraints } from '../../../lib/placement/placement.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { jobOf } from '../../../lib/schedules/schedule.ts';
-import { declaredVolumes } from '../../../lib/services/hidden-volumes.ts';
+import { imageTest } from '../../../lib/services/hidden-volumes.ts';
 import { mayRestart } from '../../../lib/services/restart-rule.ts';
 import { replicasOf, wantsNoTasks } from '../../../lib/services/service-mode.ts';
 import { containersOf, mountsOf } from '../../../lib/services/sidecars.ts';
 import { mounterOf, namingOf, taskVolumes } from '../../../lib/services/task-volumes.ts';
 import { isOnMachine } from '../../../lib/services/volume-mounts.ts';
-import { stackOf } from '../../../lib/text/labels.ts';
+import { SHARES_FILES_LABEL, stackOf } from '../../../lib/text/labels.ts';
 import { normalizePath } from '../../../lib/text/normalize-path.ts';
 import { isSameName } from '../../../lib/text/same-name.ts';
 import type { StackPart } from '../../../proto/messages.ts';
@@ -22,11 +29,6 @@ import type { StoreView } from '../../store/store.ts';
 import { isShared } from '../owners/places.ts';
 
 const SYSTEM_PATH = /^\/(dev|etc|proc|run|sys|var\/run)(\/|$)/;
-const SCRATCH_PATH = /\/(logs?|\.?cache|tmp)(\/|$)/;
-/** Files that programs only read, and that stack files often mount without `:ro`. */
-const SETTINGS_PATH =
-  /^\/docker-entrypoint|(\/Caddyfile|\/conf\.d|\.(conf|cnf|cfg|ini|toml|ya?ml|env|sh|pem|crt|key))$/;
-const SHARES_FILES_LABEL = 'skep.shares-files';
 
 interface Writer {
   readonly serviceId: string;
@@ -37,7 +39,8 @@ interface Writer {
   readonly target: string;
   /** False for shared storage. */
   readonly isOnNode: boolean;
-  /** Equal for those that have the same files. */
+  readonly isBind: boolean;
+  /** Equal for those that have the same files when they are on the same node. */
   readonly place: readonly string[];
 }
 
@@ -45,7 +48,7 @@ interface Writer {
 function writersOf({ volumes }: StoreView, service: Service): readonly Writer[] {
   const { spec } = service;
   if (jobOf(spec) !== undefined || (wantsNoTasks(spec) && spec.autoscale === undefined)) return [];
-  const { constraints, maxReplicasPerNode } = spec.task.placement;
+  const { maxReplicasPerNode } = spec.task.placement;
   const isAlone = replicasOf(spec.mode) <= 1 || maxReplicasPerNode === 1;
   const named = taskVolumes(mounterOf(service, 1));
   return containersOf(spec.task).flatMap((container) =>
@@ -54,7 +57,6 @@ function writersOf({ volumes }: StoreView, service: Service): readonly Writer[] 
       const { name: source = mount.source, naming } = named.find((one) => one.mount === mount) ?? {};
       if (SYSTEM_PATH.test(source) || volumes.get(source)?.spec.scope === 'each-node') return [];
       if ((!isAlone && naming !== 'slot') || namingOf(source) === 'task') return [];
-      const within = mount.kind === 'volume' ? [mount.subpath ?? ''] : constraints;
       return {
         serviceId: service.id,
         spec,
@@ -62,7 +64,8 @@ function writersOf({ volumes }: StoreView, service: Service): readonly Writer[] 
         source,
         target: mount.target,
         isOnNode: mount.kind === 'bind' || isOnMachine(mount),
-        place: [source, ...within],
+        isBind: mount.kind === 'bind',
+        place: mount.kind === 'volume' ? [source, mount.subpath ?? ''] : [normalizePath(source)],
       };
     }),
   );
@@ -109,7 +112,18 @@ function hasEndedForGood(view: StoreView, serviceId: string): boolean {
   );
 }
 
-/** Returns the writer among `others` that the service would join. What it writes already does not count. */
+function mayMeet({ nodes }: StoreView, one: Writer, other: Writer): boolean {
+  const [own, others] = [one.spec.task.placement.constraints, other.spec.task.placement.constraints];
+  if (!one.isOnNode || !other.isOnNode || isSameData(own, others)) return true;
+  const constraints = parseConstraints([...own, ...others]);
+  return [...nodes.values()].some((node) => nodeMatches(constraints, node));
+}
+
+function hasSameFiles(view: StoreView, one: Writer, other: Writer): boolean {
+  return isSameData(one.place, other.place) && (!one.isBind || mayMeet(view, one, other));
+}
+
+/** Returns the writer among `others` that the service would join. Those that it has joined already do not count. */
 function joinedWriter(
   view: StoreView,
   service: Service,
@@ -118,13 +132,11 @@ function joinedWriter(
 ): Writer | undefined {
   const stored = view.services.get(service.id);
   const before = stored === undefined ? [] : writersOf(view, stored);
-  const added = writersOf(view, service).filter(
-    ({ place }) => !before.some((one) => isSameData(one.place, place)),
-  );
-  if (added.length === 0) return undefined;
+  const after = writersOf(view, service);
   return others
     .flatMap((other) => writersOf(view, other))
-    .filter((old) => added.some((next) => isSameData(old.place, next.place) && isSame(old, next)))
+    .filter((old) => !before.some((one) => hasSameFiles(view, old, one)))
+    .filter((old) => after.some((next) => hasSameFiles(view, old, next) && isSame(old, next)))
     .find(({ serviceId }) => !hasEndedForGood(view, serviceId));
 }
 
@@ -182,31 +194,54 @@ function nameInStack(service: Pick<Service, 'spec'>): string | undefined {
   return stack === undefined ? undefined : service.spec.name.slice(stack.length).toLowerCase();
 }
 
-function mayMeet({ nodes }: StoreView, ...writers: readonly Writer[]): boolean {
-  if (!writers.every(({ isOnNode }) => isOnNode)) return true;
-  const constraints = parseConstraints(writers.flatMap(({ spec }) => spec.task.placement.constraints));
-  return [...nodes.values()].some((node) => nodeMatches(constraints, node));
+function isWithin(path: string, folder: string): boolean {
+  return `${normalizePath(path)}/`.startsWith(`${normalizePath(folder)}/`);
 }
 
-/** Reports whether the image has a VOLUME in the mount, as those of databases do. */
-function isDataOfImage({ nodes }: StoreView, { container, target }: Writer): boolean {
-  return declaredVolumes([...nodes.values()], container).some((path) =>
-    `${normalizePath(path)}/`.startsWith(`${normalizePath(target)}/`),
+/**
+ * Reports whether the mount has a VOLUME of the image. If no mount has one, the data is in a part of it, or where a
+ * variable such as PGDATA leads. Some images of databases declare only their port.
+ */
+function isDataOf({ volumes: declared = [], exposedPorts }: NodeImage, writer: Writer): boolean {
+  const { container, target, isBind } = writer;
+  const hasData = (folder: string) => declared.some((path) => isWithin(path, folder));
+  if (container.mounts.some((mount) => hasData(mount.target))) return hasData(target);
+  if (declared.length === 0) {
+    const isDatabase = exposedPorts?.items.some((port) => DATABASES.has(port)) === true;
+    return isDatabase && !(isBind && container.mounts.some(({ kind }) => kind === 'volume'));
+  }
+  if (!runsProgramOfImage(writer)) return false;
+  const named = container.env.flatMap((text) => /^[^=]*=(\/.*)/.exec(text)?.[1] ?? []);
+  return declared.some((path) => isWithin(target, path)) || named.some((path) => isWithin(path, target));
+}
+
+function reportedImages({ nodes }: StoreView, { container }: Writer): readonly NodeImage[] {
+  const isImage = imageTest(container);
+  return [...nodes.values()].flatMap(({ description }) => description?.images.find(isImage) ?? []);
+}
+
+function allowsSharing(view: StoreView, one: Writer, other: Writer): boolean {
+  const names = one.spec.labels[SHARES_FILES_LABEL]?.split(',') ?? [];
+  return (
+    names.some((name) => isSameName(name.trim(), other.spec.name)) ||
+    isShared(view, stackOf(one) ?? '', 'volume', one.source)
   );
 }
 
 /**
- * Refuses a second server on the data of one outside of its stack. Unless the image declares the files as its data, that
- * is only assumed of a new service from the same file: one that returns may have shared them all along.
+ * Refuses a second server on the files that its image declares as its data, beside one outside of its stack. Until a node
+ * has the image, a new service from the same file is refused with any files.
  */
 export function requireNoWriterElsewhere(view: StoreView, service: Service, isNew: boolean): void {
   if (!needsOwnFiles(service) || writersOf(view, service).length === 0) return;
   const [stack, name] = [stackOf(service), nameInStack(service)];
   const sources = new Set(
-    mountsOf(service.spec.task).flatMap((mount) => (mount.kind === 'tmpfs' ? [] : mount.source)),
+    mountsOf(service.spec.task).flatMap((mount) =>
+      mount.kind === 'tmpfs' ? [] : normalizePath(mount.source),
+    ),
   );
   const mayOverlap = ({ spec }: Service) =>
-    mountsOf(spec.task).some((mount) => mount.kind !== 'tmpfs' && sources.has(mount.source));
+    mountsOf(spec.task).some((mount) => mount.kind !== 'tmpfs' && sources.has(normalizePath(mount.source)));
   const others = [...view.services.values()].filter(
     (other) =>
       other.id !== service.id &&
@@ -214,21 +249,26 @@ export function requireNoWriterElsewhere(view: StoreView, service: Service, isNe
       mayOverlap(other) &&
       (stack === undefined || stackOf(other) !== stack),
   );
-  const isMeant = (one: Writer) =>
-    SCRATCH_PATH.test(one.target) ||
-    SETTINGS_PATH.test(one.target) ||
-    isShared(view, stackOf(one) ?? '', 'volume', one.source);
   const old = joinedWriter(view, service, others, (one, next) => {
     // Built images have no name that tells their program.
     const isSame = imageNameOf(one) === '' ? isCopy(one, next) : isSameProgram(one, next);
-    if (!isSame || [one, next].some(isMeant) || !mayMeet(view, one, next)) return false;
-    return isDataOfImage(view, one) || (isNew && name !== undefined && nameInStack(one) === name);
+    if (!isSame || !mayMeet(view, one, next)) return false;
+    if (allowsSharing(view, one, next) || allowsSharing(view, next, one)) return false;
+    const answers = [one, next].flatMap((writer) =>
+      reportedImages(view, writer).map((image) => isDataOf(image, writer)),
+    );
+    if (answers.length > 0) return answers.includes(true);
+    return isNew && name !== undefined && nameInStack(one) === name;
   });
   if (old === undefined) return;
+  const wait =
+    reportedImages(view, old).length > 0
+      ? ''
+      : `deploy again when ${old.spec.name} runs and its image shows whether they are its data, `;
   throw failedPrecondition(
     `service ${service.spec.name} would write to the files in ${old.source} beside ${old.spec.name}, which can destroy them`,
     {
-      help: `give it a volume of its own, or stop ${old.spec.name} first; if the program only reads them, mount them read-only; if it can share its files, add the label ${SHARES_FILES_LABEL}=true to the service`,
+      help: `${wait}give it a volume of its own, or stop ${old.spec.name} first; if the program only reads them, mount them read-only; if it can share its files, add the label ${SHARES_FILES_LABEL}=true to the service`,
     },
   );
 }

@@ -104,7 +104,11 @@ describe('a service that is renamed with a prune', () => {
   }
 });
 
-function declareData({ ask, view }: ReturnType<typeof openApplication>): void {
+function declareData(
+  { ask, view }: ReturnType<typeof openApplication>,
+  volumes = ['/data'],
+  port = 80,
+): void {
   const node = view.nodes.get('n1') ?? assert.fail();
   const image = {
     imageId: 'sha256:1',
@@ -113,7 +117,8 @@ function declareData({ ask, view }: ReturnType<typeof openApplication>): void {
     digests: [],
     localReferences: [],
     localNamedAtMs: [],
-    volumes: ['/data'],
+    volumes,
+    exposedPorts: { items: [port] },
   };
   const object = { ...node, description: { ...(node.description ?? assert.fail()), images: [image] } };
   ask(() => ({ changes: [{ kind: 'put', object }], result: undefined }));
@@ -152,9 +157,12 @@ describe('a file that is deployed under a second name', () => {
 
   const on = (node: string) => ({ deploy: { placement: { constraints: [`node.id==${node}`] } } });
   const SETTINGS = { volumes: ['/srv/my.cnf:/etc/my.cnf', '/srv/init:/docker-entrypoint-initdb.d'] };
+  const PAGES = { volumes: ['/srv/html:/usr/share/nginx/html'] };
   const LOGS = { volumes: ['/srv/logs:/var/log/nginx'] };
   for (const [what, old, next] of [
     ['a folder of logs', LOGS, LOGS],
+    ['pages', PAGES, PAGES],
+    ['a label that names the other service', { deploy: { labels: ['skep.shares-files=x,app_db'] } }, {}],
     ['settings and scripts', SETTINGS, SETTINGS],
     ['the label that allows it', {}, { deploy: { labels: ['skep.shares-files=true'] } }],
     ['nodes of its own', on('n1'), on('n2')],
@@ -162,10 +170,45 @@ describe('a file that is deployed under a second name', () => {
     it(`is accepted with ${what}`, async () => {
       const app = openApplication();
       await app.deploy(fileOf({ db: { ...DB, ...old } }), { name: 'old' });
+      declareData(app);
       await app.deploy(fileOf({ db: { ...DB, ...next } }));
       assert.equal(app.view.services.size, 2);
     });
   }
+
+  const BOUND = { ...DB, volumes: ['/srv/db:/data'] };
+  for (const [what, both, changes, declared] of [
+    ['other constraints for the same node', {}, on('n1'), '/data'],
+    ['another spelling of the path', {}, { volumes: ['/srv/db/:/data'] }, '/data'],
+    ['data in a folder called cache', { volumes: ['/srv/db:/var/cache/db'] }, {}, '/var/cache/db'],
+    ['data that a variable leads elsewhere', { environment: { PGDATA: '/data/pg' } }, {}, '/var/lib/pg'],
+    ['a part of its data', { volumes: ['/srv/db:/data/18'] }, {}, '/data'],
+    ['a label for a third service', { deploy: { labels: ['skep.shares-files=x'] } }, {}, '/data'],
+  ] as const) {
+    it(`is refused for a database with ${what}`, async () => {
+      const app = openApplication();
+      await app.deploy(fileOf({ db: { ...BOUND, ...both } }), { name: 'old' });
+      declareData(app, [declared]);
+      await assert.rejects(app.deploy(fileOf({ db: { ...BOUND, ...both, ...changes } })), OF_OTHER_STACK);
+    });
+  }
+
+  it('is refused without a VOLUME only if the image has the port of a database', async () => {
+    const app = openApplication();
+    await app.deploy(fileOf({ db: BOUND }), { name: 'old' });
+    declareData(app, [], 5432);
+    await assert.rejects(app.deploy(fileOf({ db: BOUND })), OF_OTHER_STACK);
+    declareData(app, [], 80);
+    await app.deploy(fileOf({ db: BOUND }));
+  });
+
+  it('is refused when a new constraint leads it to the other one', async () => {
+    const app = openApplication();
+    await app.deploy(fileOf({ db: { ...BOUND, ...on('n1') } }), { name: 'old' });
+    await app.deploy(fileOf({ db: { ...BOUND, ...on('n2') } }));
+    declareData(app);
+    await assert.rejects(app.deploy(fileOf({ db: BOUND })), OF_OTHER_STACK);
+  });
 
   /** Returns a swarm in which `app_db` has stopped, and `new_db` has its volume. */
   async function openHandedOver() {
