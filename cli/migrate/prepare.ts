@@ -27,6 +27,7 @@ import { DOCKER } from './engine.ts';
 import { readFromTask, readThroughService } from './secrets.ts';
 import { dockerMachine, type Session, skepServer } from './session.ts';
 import { pipe, run, sh, start } from './shell.ts';
+import { requireKeptSites } from './sites.ts';
 import { requireAcceptance, requireNoneInSkep } from './skep-side.ts';
 import { forEach } from './waiting.ts';
 
@@ -272,5 +273,5 @@ export async function prepareGroup(preparation: Preparation, group: Group): Prom
   const move = { names, ...inSkep, successorIds, data, services: await withImages(preparation, group) };
   await makeFirstCopies(session, move);
   await requireAcceptance(session, move);
-  return move;
+  return { ...move, ...(await requireKeptSites(session, facts, group)) };
 }

@@ -16,6 +16,7 @@ import {
 import { awaitReleasedPorts, returnUdpClients } from './ports.ts';
 import { advance, endMigration } from './records.ts';
 import type { Session } from './session.ts';
+import { awaitSites } from './sites.ts';
 import {
   openPorts,
   removeFromSkep,
@@ -112,11 +113,13 @@ export async function continueSwitch(session: Session, begun: Migration, timeout
       await handOverCopies(session, migration);
       await startClosed(session, migration, timeoutMs);
       await requireCopiesInUse(session, migration);
+      await awaitSites(session, migration, timeoutMs);
       await requireUnchanged(session, migration);
       migration = await advance(session, migration, 'opening');
     }
     session.say('Opening the ports');
     await openPorts(session, migration, timeoutMs);
+    await awaitSites(session, migration, timeoutMs);
     await advance(session, migration, 'switched');
   } catch (thrown) {
     const failure = `the switch of ${title} has failed: ${describeError(thrown)}`;

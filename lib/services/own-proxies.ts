@@ -45,7 +45,7 @@ function hasConfigurationFile({ mounts, configs, secrets }: ContainerSpec): bool
   return files.some(({ target }) => CONFIGURATION_PATH.test(target));
 }
 
-function hasSocket({ task }: ServiceSpec): boolean {
+export function hasSocket({ task }: ServiceSpec): boolean {
   return mountsOf(task).some((mount) => mount.kind === 'bind' && mount.source.endsWith('docker.sock'));
 }
 
@@ -108,7 +108,7 @@ export function isInAny(service: Service, networks: ReadonlySet<string>): boolea
 }
 
 /** Reports whether the specification shows that a Traefik serves the sites as their labels say. */
-function isPlainTraefik({ task }: ServiceSpec): boolean {
+export function isPlainTraefik({ task }: ServiceSpec): boolean {
   const readers = containersOf(task).filter(readsLabels);
   const isPlain = (reader: ContainerSpec) =>
     areOptionsKnown(reader) && !optionsOf(reader).some((name) => GUARDING_OPTION.test(name));

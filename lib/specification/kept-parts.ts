@@ -10,7 +10,7 @@ import { completeHealth } from '../services/health-check.ts';
 import { noWiderThan, portsOfLabel } from '../services/port-restrictions.ts';
 import { mainContainerOf } from '../services/sidecars.ts';
 import { isRecord } from '../text/json-fields.ts';
-import { FINISHED_LABEL, KEEP_PREFIX } from '../text/labels.ts';
+import { FINISHED_LABEL, KEEP_PREFIX, SHARES_FILES_LABEL } from '../text/labels.ts';
 import { normalizePath } from '../text/normalize-path.ts';
 import { hashOf } from '../text/text-hash.ts';
 
@@ -160,12 +160,21 @@ const FINISHED: Part = {
   read: (spec, name) => (scheduleOf(spec) === undefined ? REPLICAS.read(spec, name) : 'scheduled'),
 };
 
+const SHARING: Part = {
+  read: ({ labels }) => labels[SHARES_FILES_LABEL],
+  copy(stored, spec) {
+    const names = stored.labels[SHARES_FILES_LABEL];
+    return names === undefined ? spec : { ...spec, labels: { ...spec.labels, [SHARES_FILES_LABEL]: names } };
+  },
+};
+
 const PARTS: Readonly<Record<string, Part>> = {
   mount: MOUNT,
   port: PORT,
   access: ACCESS,
   constraint: CONSTRAINT,
   health: HEALTH,
+  sharing: SHARING,
   replicas: REPLICAS,
   [FINISHED_PART]: FINISHED,
 };

@@ -7,7 +7,9 @@ import { traefikLabelsOf } from '../../../lib/ingress/traefik-labels.ts';
 import { groupBy } from '../../../lib/lists.ts';
 import { mayBeOwnProxy } from '../../../lib/services/own-proxies.ts';
 import { mountsOf } from '../../../lib/services/sidecars.ts';
-import { MIGRATION_LABEL, STACK_LABEL } from '../../../lib/text/labels.ts';
+import { namingOf } from '../../../lib/services/task-volumes.ts';
+import { withKeepLabels } from '../../../lib/specification/kept-parts.ts';
+import { MIGRATION_LABEL, SHARES_FILES_LABEL, STACK_LABEL } from '../../../lib/text/labels.ts';
 import type { LocalContainer } from '../../../proto/messages.ts';
 import { isCronTool } from './adapt-service.ts';
 import { isScheduled } from './docker-changes.ts';
@@ -349,13 +351,57 @@ function stayingItems(facts: Facts): readonly Item[] {
   return [...services, ...containers];
 }
 
+type Runner = Pick<PlannedService, 'name' | 'stack' | 'request' | 'tasks'>;
+
+function isOfOtherStack(one: Runner, other: Runner): boolean {
+  return one.name !== other.name && (one.stack === '' || one.stack !== other.stack);
+}
+
+/** Names the services that have written to its files in Docker, beside which the managers might not accept it. */
+function withSharers(service: PlannedService, all: readonly Runner[]): PlannedService {
+  const { request, tasks, data } = service;
+  if (request === undefined || SHARES_FILES_LABEL in request.spec.labels) return service;
+  const writtenBy = (one: Runner) =>
+    one.request && one.tasks.length > 0 ? holdingsOfService(one.request.spec).written.map(cleanPath) : [];
+  const own = writtenBy(service);
+  const meets = (other: Runner, source: string) =>
+    !data.some((one) => one.kind !== 'share' && cleanPath(one.source) === source) ||
+    other.tasks.some(({ nodeId }) => tasks.some((task) => task.nodeId === nodeId));
+  const names = all
+    .filter((other) => isOfOtherStack(service, other))
+    .filter((other) => writtenBy(other).some((source) => own.includes(source) && meets(other, source)))
+    .map(({ name }) => name);
+  if (names.length === 0) return service;
+  const labels = { ...request.spec.labels, [SHARES_FILES_LABEL]: names.join() };
+  const spec = withKeepLabels({ ...request.spec, labels }, request.spec, ['sharing']);
+  return { ...service, request: { ...request, spec } };
+}
+
+/** The managers would only refuse the second of two such services, when Docker has stopped both. */
+function slotConflicts(services: readonly PlannedService[]): readonly Item[] {
+  const slotVolumes = ({ request, data, tasks }: PlannedService) =>
+    request?.spec.mode.kind === 'replicated' && tasks.length > 0 && data.some(isVolume)
+      ? holdingsOfService(request.spec).written.filter((source) => namingOf(source) === 'slot')
+      : [];
+  const areRivals = (one: PlannedService, other: PlannedService) =>
+    isOfOtherStack(one, other) &&
+    slotVolumes(one).some((source) => !source.includes('.Service.') && slotVolumes(other).includes(source));
+  return services.flatMap((one, index): Item | [] => {
+    const rival = services.slice(0, index).find((other) => areRivals(one, other));
+    if (rival === undefined) return [];
+    const text = `its slots write to the volumes of those of ${rival.name}; mount them read-only, or put both into one stack`;
+    return { kind: 'service', name: one.name, notes: [unsupported(text)] };
+  });
+}
+
 /** Plans for the services that are in none of the migrations that have `begun`. */
 export function makePlan(facts: Facts, begun: readonly Migration[]): Plan {
   const moved = begun.flatMap(({ services }) => services);
   const movedIds = new Set(moved.map(({ docker }) => docker.ID));
   const services = facts.services
     .filter((service) => !movedIds.has(service.ID) && !facts.choices.without.includes(service.Spec.Name))
-    .map((service) => planService(facts, service));
+    .map((service) => planService(facts, service))
+    .map((service, _index, planned) => withSharers(service, [...planned, ...moved]));
   const tasks = [...facts.tasks.values()].flat();
   const networks = facts.networks
     .map(
@@ -392,6 +438,7 @@ export function makePlan(facts: Facts, begun: readonly Migration[]): Plan {
       ...group.files,
       ...leftBehind(facts, group.networks),
       ...dataConflicts(facts, group.data, allData),
+      ...slotConflicts(group.services),
       ...containersInTheWay(facts, group),
     ];
     return { ...group, items };

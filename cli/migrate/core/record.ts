@@ -29,12 +29,19 @@ export interface MovingService
   readonly sharesFiles: boolean;
 }
 
+/** The services whose labels Skep's ingress has to serve, and the IDs of the nodes at which their visitors arrive. */
+export interface Sites {
+  readonly services: readonly string[];
+  readonly nodeIds: readonly string[];
+}
+
 /** All that is needed to finish or undo the switch of a group. It has no content of secrets. */
 export interface Move {
   readonly names: readonly string[];
   readonly clusterId: string;
   /** Clients reach it in Skep without a published port, and so before `opening`. */
   readonly hasOtherEntrance: boolean;
+  readonly sites?: Sites;
   /** The IDs of Skep's nodes by those of Docker's. */
   readonly successorIds: TextMap;
   readonly services: readonly MovingService[];

@@ -59,7 +59,7 @@ export function requestOfFile({
   return result && requestedObjects(result, () => undefined);
 }
 
-async function openSkep() {
+export async function openSkep() {
   const objects = UPGRADED_CLUSTER.map((object) =>
     object.kind === 'node'
       ? node(object.id, {

@@ -9,6 +9,8 @@ import type {
 } from '../../../cli/migrate/core/docker-objects.ts';
 import { type Choices, type Facts, SERVICE_ID_LABEL } from '../../../cli/migrate/core/facts.ts';
 import { makePlan, obstaclesOf } from '../../../cli/migrate/core/plan.ts';
+import { planSites, type SkepWeb } from '../../../cli/migrate/core/sites.ts';
+import { openSkep } from './moved-stack.ts';
 
 interface Sample {
   readonly name: string;
@@ -29,6 +31,7 @@ interface Setting extends Partial<Choices> {
   readonly foreignPath?: string;
   /** A third node, which does not answer. */
   readonly unread?: string;
+  readonly isSameServer?: boolean;
 }
 
 function mountsOf(source: string | undefined): DockerMount[] {
@@ -61,7 +64,15 @@ function containerOf(Id: string, source: string | undefined, Labels: TextMap): D
 /** Plans for the nodes `a` and `b`, which both have all volumes and folders. */
 function planOf(
   samples: readonly Sample[],
-  { options, fileSystem = 'ext4', to = ['x', 'y'], foreignPath, unread, ...choices }: Setting = {},
+  {
+    options,
+    fileSystem = 'ext4',
+    to = ['x', 'y'],
+    foreignPath,
+    unread,
+    isSameServer = false,
+    ...choices
+  }: Setting = {},
 ) {
   const ids = ['a', 'b'];
   const tasksOf = ({ name, on }: Sample) =>
@@ -96,7 +107,7 @@ function planOf(
   });
   const successorOf = (id = '') => ({
     node: { id, spec: { labels: {} }, description: { hostname: id } },
-    isSameServer: false,
+    isSameServer,
   });
   const facts = {
     choices: { volumes: {}, without: [], temporary: [], ...choices },
@@ -108,7 +119,7 @@ function planOf(
     })),
     services: samples.map(serviceOf),
     tasks: new Map(samples.map((sample) => [sample.name, tasksOf(sample)])),
-    networks: [],
+    networks: [{ Id: 'n1', Name: 'web', Scope: 'swarm', Driver: 'overlay' }],
     files: { secret: [], config: [] },
     hosts: new Map(ids.map((id) => [id, hostOf(id)])),
     failures: new Map(unread ? [[unread, 'it is down']] : []),
@@ -116,6 +127,7 @@ function planOf(
   };
   const { groups } = makePlan(facts as unknown as Facts, []);
   return {
+    facts: facts as unknown as Facts,
     groups,
     names: groups.map(({ names }) => names.join()),
     obstacles: obstaclesOf(groups.flatMap(({ items }) => items)).join('\n'),
@@ -240,6 +252,109 @@ describe('the plan of a migration', () => {
     assert.deepEqual(planOf(samples).names, ['cron,one,two']);
     assert.deepEqual(planOf(samples, { without: ['cron'] }).names, ['one', 'two']);
   });
+});
+
+describe('stacks that share files in Docker', () => {
+  const twins = (source: string, nodes = ['a', 'a']) =>
+    planOf(
+      ['one', 'two'].map((stack, index) => ({
+        name: `${stack}_app`,
+        on: nodes.slice(index, index + 1),
+        source,
+        labels: { 'com.docker.stack.namespace': stack },
+      })),
+    );
+
+  it('arrive in Skep, and keep their permission in later deploys', async () => {
+    const skep = await openSkep();
+    for (const { stack, request = assert.fail() } of twins('data').groups[0]?.services ?? assert.fail()) {
+      await skep.deploy({ name: stack, services: [request], resolveImage: 'never' });
+      const ofFile = {
+        ...request,
+        spec: { ...request.spec, labels: { 'com.docker.stack.namespace': stack } },
+      };
+      assert.deepEqual(await skep.deploy({ name: stack, services: [ofFile], resolveImage: 'never' }), []);
+    }
+  });
+
+  it('get none for folders of different nodes', () => {
+    const [service] = twins('/srv', ['a', 'b']).groups[0]?.services ?? [];
+    assert.equal((service?.request ?? assert.fail()).spec.labels['skep.shares-files'], undefined);
+  });
+
+  it('hear in the plan that their slots cannot', () => {
+    assert.match(twins('data-{{.Task.Slot}}').obstacles, /two_app: its slots write/);
+  });
+});
+
+describe('the sites of a group', () => {
+  const inWeb = (ContainerSpec: { Image: string; Args?: string[] }) => ({
+    TaskTemplate: { ContainerSpec, Networks: [{ Target: 'n1' }] },
+  });
+  const SETTINGS = { traefikLabels: 'serve', entryPoints: {}, middlewares: {}, trustedProxies: [] };
+  const ROUTER = 'traefik.http.routers.site';
+  const PORT = { 'traefik.enable': 'true', 'traefik.http.services.site.loadbalancer.server.port': '80' };
+  const SITE = { ...PORT, [`${ROUTER}.rule`]: 'Host(`site.test`)' };
+
+  interface Case extends Setting {
+    readonly labels?: TextMap;
+    readonly option?: string;
+    readonly skep?: object;
+  }
+
+  function lossesOf({ labels = SITE, option = '--ping', skep, ...setting }: Case): string {
+    const traefik = {
+      name: 'traefik',
+      on: ['a'],
+      labels: { 'traefik.enable': 'true', 'traefik.http.middlewares.zip.compress': 'true' },
+      more: {
+        ...inWeb({ Image: 'traefik:3', Args: ['--providers.swarm', option] }),
+        EndpointSpec: { Ports: [{ TargetPort: 80, PublishedPort: 80 }] },
+      },
+    };
+    const site = { name: 'site', on: ['a'], labels, more: inWeb({ Image: 'app:1' }) };
+    const { facts, groups } = planOf([traefik, site], { without: ['traefik'], ...setting });
+    const web = {
+      services: [],
+      networks: [],
+      nodes: [{ id: 'x', status: {}, description: { webServer: 'HAProxy' } }],
+      settings: SETTINGS,
+      unreachable: new Set(),
+      isTrusted: () => false,
+      ...skep,
+    };
+    return planSites(facts, groups[0] ?? assert.fail(), web as unknown as SkepWeb).losses.join('\n');
+  }
+
+  const withLabel = (name: string, value: string) => ({ labels: { ...SITE, [name]: value } });
+
+  it('move with Traefik, or to an ingress that serves them', () => {
+    assert.equal(lossesOf({}), '');
+    assert.equal(
+      lossesOf({ without: [], isSameServer: true, ...withLabel(`${ROUTER}.middlewares`, 'a@file') }),
+      '',
+    );
+    assert.equal(lossesOf({ option: '--providers.file', labels: { 'traefik.enable': 'false' } }), '');
+  });
+
+  for (const [setting, reason] of [
+    [{ isSameServer: true }, 'traefik keeps port 80'],
+    [withLabel(`${ROUTER}.middlewares`, 'zip'), 'zip is not defined'],
+    [withLabel(`${ROUTER}.middlewares`, 'login@file'), 'login@file is not defined'],
+    [withLabel(`${ROUTER}.entrypoints`, 'outer'), 'outer is unknown'],
+    [withLabel(`${ROUTER}.tls.certresolver`, 'le'), 'browsers would refuse'],
+    [withLabel('traefik.tcp.routers.db.rule', 'HostSNI(`*`)'), 'site has a router for TCP'],
+    [{ labels: PORT }, 'Skep has no default rule'],
+    [{ labels: {}, option: '--providers.file' }, 'the files of traefik may have routes'],
+    [
+      { skep: { settings: { ...SETTINGS, traefikLabels: 'ignore' } } },
+      'the swarm has --traefik-labels ignore',
+    ],
+    [{ skep: { settings: undefined, labelOwner: { name: 'old', isGone: true } } }, 'the labels were for'],
+    [{ skep: { nodes: [{ id: 'x', status: {}, spec: {}, description: {} }] } }, 'no node has HAProxy'],
+    [{ without: ['site'] }, 'site stays in Docker'],
+  ] as const)
+    it(`do not move if ${reason}`, () => assert.match(lossesOf(setting), new RegExp(reason)));
 });
 
 describe('a service that returns to Docker', () => {

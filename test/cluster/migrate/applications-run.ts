@@ -266,5 +266,18 @@ for (const place of process.argv.length > 2 ? process.argv.slice(2) : ['beside',
         [],
       );
     });
+
+    it('leaves Traefik out only if Skep serves the site', async () => {
+      const switchSite = () => skep('migrate switch --without proxy_traefik site');
+      await skep('swarm update --traefik-labels ignore');
+      await assert.rejects(switchSite(), /would take sites down.*ignore/);
+      await skep('swarm update --traefik-labels serve');
+      if (place === 'beside') await assert.rejects(switchSite(), /proxy_traefik keeps port 80/);
+      await untilSiteAnswers('h1');
+      await scene.sh('h1', 'docker service scale -d proxy_traefik=0');
+      await eventually('port 80 is free', () => scene.sh('h1', 'ss -Hltn sport = :80'));
+      await switchSite();
+      await untilSiteAnswers(skepHostFor(scene, 'h1'));
+    });
   });
 }
