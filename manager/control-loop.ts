@@ -10,7 +10,7 @@ import { decideAutoscale } from './orchestrator/autoscale.ts';
 import { decideCertificates } from './orchestrator/certificates.ts';
 import { decideConstraints } from './orchestrator/constraint-enforcer.ts';
 import { decideDeploys } from './orchestrator/deploys.ts';
-import { decideDomains, decideOwnProxies } from './orchestrator/domains.ts';
+import { decideDomains, decideOwnProxies, decideWebNames } from './orchestrator/domains.ts';
 import { decideEncryption } from './orchestrator/encryption.ts';
 import { decideFutureTimes } from './orchestrator/future-times.ts';
 import { decideGlobal } from './orchestrator/global.ts';
@@ -86,6 +86,7 @@ export const CONTROLLERS: readonly Controller[] = [
   { name: 'certificates', decide: decideCertificates },
   { name: 'encryption', decide: decideEncryption },
   { name: 'own-proxies', decide: decideOwnProxies },
+  { name: 'web-names', decide: decideWebNames },
   { name: 'task-volumes', decide: decideTaskVolumes },
   { name: 'owners', decide: decideOwners },
   { name: 'allocation', decide: decideAllocation },

@@ -1,19 +1,22 @@
 // Finds what a route names outside of its own service: middlewares, services of Traefik, and login services.
 
-import type { BoundName, IngressSpec, LoginStep, Service } from '../domain/objects.ts';
-import { invalidArgument, SkepError } from '../errors.ts';
+import type { BoundName, IngressSpec } from '../domain/objects.ts';
+import { invalidArgument, SkepError, tryOr } from '../errors.ts';
 import { groupBy, shortList } from '../lists.ts';
 import { isSameData } from '../same-data.ts';
-import { STACK_LABEL } from '../text/labels.ts';
-import { quote } from '../text/requirements.ts';
-import { ingressOf } from './ingress.ts';
+import { longHashOf } from '../text/text-hash.ts';
+import { isGuard } from './guards.ts';
+import {
+  isOnDuty,
+  isTrusted,
+  loginFinder,
+  namesOf,
+  stackKeyOf,
+  type WebService,
+  webPlaceOf,
+} from './named-services.ts';
 import { middlewaresOf, type Options, referenceOf, traefikLabelsOf } from './traefik-labels.ts';
-import { mayBeRedirect, type RouterContext } from './traefik-routers.ts';
-
-export type WebService = Pick<
-  Service,
-  'id' | 'createdAtMs' | 'spec' | 'prunedUntilMs' | 'leavesAtMs' | 'boundNames'
->;
+import { mayBeRedirect, type RouterContext, stepsOfMiddlewares } from './traefik-routers.ts';
 
 interface Definition {
   readonly service: WebService;
@@ -37,10 +40,6 @@ function definitionsOf(
   return definitions;
 }
 
-function namesOf(services: readonly WebService[]): string {
-  return shortList(services.map(({ spec }) => spec.name).sort());
-}
-
 function isEnabled({ service }: Definition): boolean {
   return traefikLabelsOf(service.spec.labels)?.isEnabled === true;
 }
@@ -49,20 +48,19 @@ function valuesOf({ options }: Definition): Readonly<Record<string, string>> {
   return Object.fromEntries([...options].map(([option, { value }]) => [option, value]));
 }
 
-/** A renamed login service runs beside its successor. It checks the logins until that is ready, and then leaves. */
-function isOnDuty(service: WebService, namesakes: readonly WebService[]): boolean {
-  const rankOf = ({ prunedUntilMs, leavesAtMs }: WebService) =>
-    leavesAtMs !== undefined ? -1 : Number(prunedUntilMs !== undefined);
-  return !namesakes.some(
-    (other) => rankOf(other) > rankOf(service) && stackKeyOf(other) === stackKeyOf(service),
-  );
-}
-
-/** Only logins take turns: an earlier list of users or addresses would admit those who were removed. */
-function definitionsOnDuty(definitions: readonly Definition[]): readonly Definition[] {
-  if (!definitions.every(({ options }) => options.has('forwardauth.address'))) return definitions;
+function takingTurns(definitions: readonly Definition[]): readonly Definition[] {
   const services = definitions.map(({ service }) => service);
   return definitions.filter(({ service }) => isOnDuty(service, services));
+}
+
+/** Only logins take turns. Other successors count at once: an earlier list would admit those who were removed. */
+function definitionsOnDuty(definitions: readonly Definition[]): readonly Definition[] {
+  if (definitions.every(({ options }) => options.has('forwardauth.address'))) return takingTurns(definitions);
+  const staying = definitions.filter(({ service }) => service.prunedUntilMs === undefined);
+  const stacks = new Set(staying.map(({ service }) => stackKeyOf(service)));
+  return definitions.filter(
+    ({ service }) => service.prunedUntilMs === undefined || !stacks.has(stackKeyOf(service)),
+  );
 }
 
 /** Like Traefik, this uses none of several different definitions: one of them may protect less. */
@@ -82,101 +80,6 @@ function middlewareIn(
   if (different.length === 0) return first.options;
   const services = namesOf([first, ...different].map(({ service }) => service));
   throw invalidArgument(`the middleware ${name} has different definitions in ${services}`);
-}
-
-function hasAlias({ spec }: WebService, name: string, isNear: (network: string) => boolean): boolean {
-  return spec.task.networks.some(
-    ({ target, aliases }) => isNear(target) && aliases.some((alias) => alias.toLowerCase() === name),
-  );
-}
-
-/**
- * Returns the services that a name stands for where `writer` wrote it; without one, it is in the swarm's settings. A
- * service of the same stack comes first, then the full name. An alias only counts in a network of the writer, because
- * many stacks have a service such as `auth`, and the wrong one may let everybody in.
- */
-function servicesNamed(
-  candidates: readonly WebService[],
-  name: string,
-  writer: WebService | undefined,
-): readonly WebService[] {
-  const stack = writer?.spec.labels[STACK_LABEL];
-  const named = (full: string) =>
-    candidates.filter(({ spec }) => spec.name.toLowerCase() === full.toLowerCase());
-  const isNear = (network: string) =>
-    writer?.spec.task.networks.some(({ target }) => target === network) ?? true;
-  const aliased = candidates.filter((service) => hasAlias(service, name, isNear));
-  const choices = [
-    stack === undefined ? [] : named(`${stack}_${name}`),
-    named(name),
-    aliased.filter((service) => stack !== undefined && stackKeyOf(service) === stackKeyOf(writer)),
-    aliased,
-  ];
-  const found = choices.find(({ length }) => length > 0) ?? [];
-  return found.filter((service) => isOnDuty(service, found));
-}
-
-type LoginService = Pick<LoginStep, 'serviceId' | 'target' | 'sleeps'>;
-
-function loginAt({ id, spec }: WebService, target: LoginStep['target']): LoginService {
-  return { serviceId: id, target, ...(spec.autoscale?.minReplicas === 0 ? { sleeps: true } : {}) };
-}
-
-/** Without a port in the URL, the tasks have the only port of the service's domains, or the usual one. */
-function portOf({ spec }: WebService, { port, protocol }: URL): number {
-  const [only, ...others] = new Set(ingressOf(spec)?.routes.map((route) => route.port));
-  if (port !== '') return Number(port);
-  return protocol === 'https:' ? 443 : others.length === 0 && only !== undefined ? only : 80;
-}
-
-/** Returns the service that has the URL as a domain: that with the longest path, then the holder in a move, then the older. */
-function loginAtDomain(
-  services: readonly WebService[],
-  { hostname, pathname }: URL,
-): LoginService | undefined {
-  const candidates = services.flatMap((service) =>
-    (ingressOf(service.spec)?.routes ?? [])
-      .filter(({ host, path }) => host === hostname && `${pathname}/`.startsWith(`${path}/`))
-      .map((route) => ({ service, route })),
-  );
-  const yields = ({ service, route }: (typeof candidates)[number]) =>
-    Number((route.move ?? service.leavesAtMs) !== undefined);
-  const [best] = candidates.sort(
-    (a, b) =>
-      b.route.path.length - a.route.path.length ||
-      yields(a) - yields(b) ||
-      a.service.createdAtMs - b.service.createdAtMs,
-  );
-  if (best === undefined) return undefined;
-  const protocol = best.route.settings?.protocol ?? ingressOf(best.service.spec)?.protocol ?? 'http';
-  return loginAt(best.service, { port: best.route.port, protocol });
-}
-
-/** Returns the name in a login, and the function that finds its service for a writer. Both throw INVALID_ARGUMENT. */
-function loginFinder(services: readonly WebService[], address: string) {
-  if (!/^https?:\/\//i.test(address) || !URL.canParse(address))
-    throw invalidArgument(`the address of the login, ${quote(address)}, is not a URL`);
-  const url = new URL(address);
-  const name = url.hostname.replace(/^tasks\./, '');
-  const reachable = services.filter(({ spec }) => ingressOf(spec) !== undefined);
-  const candidates = reachable.filter(
-    (service) =>
-      `_${service.spec.name.toLowerCase()}`.endsWith(`_${name}`) || hasAlias(service, name, () => true),
-  );
-  const atDomain = loginAtDomain(reachable, url);
-  const protocol = url.protocol === 'https:' ? 'https' : 'http';
-  const find = (writer: WebService | undefined) => {
-    const [named, ...others] = servicesNamed(candidates, name, writer);
-    const found = named === undefined ? atDomain : loginAt(named, { port: portOf(named, url), protocol });
-    if (found !== undefined && others.length === 0)
-      return { named, login: { ...found, host: url.host, path: `${url.pathname}${url.search}` } };
-    throw invalidArgument(
-      candidates.length > 0
-        ? `the login service ${url.hostname} could be ${namesOf(candidates)}: use its full name`
-        : `the login at ${url.hostname} must be a service of this swarm that has a domain, or Traefik's labels with a port`,
-    );
-  };
-  return { name, find, isKnown: candidates.length > 0 || atDomain !== undefined };
 }
 
 /** Returns `find` with a cache for its results and refusals. */
@@ -203,13 +106,14 @@ function createScope(services: readonly WebService[], ofSwarm: (name: string) =>
   const definitions = (part: Part, name: string) => parts(part).get(name) ?? [];
   return {
     parts,
+    possible: (part: Part, name: string) => definitions(part, name).map(({ service }) => service),
     definers: (part: Part, name: string) =>
       definitions(part, name)
         .filter(isEnabled)
         .map(({ service }) => service),
     middleware: remembering((name) => middlewareIn(definitions('middlewares', name), name, ofSwarm(name))),
     service: remembering((name) => {
-      const owners = definitions('services', name).filter(isEnabled);
+      const owners = takingTurns(definitions('services', name).filter(isEnabled));
       const [only] = owners;
       if (only !== undefined && owners.length === 1) return { id: only.service.id, options: only.options };
       throw invalidArgument(
@@ -220,11 +124,6 @@ function createScope(services: readonly WebService[], ofSwarm: (name: string) =>
     }),
     logins: remembering((address) => loginFinder(services, address)),
   };
-}
-
-/** Returns the lowercase name of the stack; empty without one. */
-export function stackKeyOf(service: WebService | undefined): string {
-  return service?.spec.labels[STACK_LABEL]?.toLowerCase() ?? '';
 }
 
 type Name = Pick<BoundName, 'kind' | 'stack' | 'name'>;
@@ -242,7 +141,12 @@ export function namesOfStacks(keys: readonly string[]): string {
 
 function foundIn(name: Name, definers: readonly WebService[]): BoundName {
   const lenders = [...new Set(definers.map(stackKeyOf))].filter((stack) => stack !== name.stack);
-  return { ...name, lenders: lenders.sort(), formerLenders: [] };
+  return {
+    ...name,
+    lenders: lenders.sort(),
+    formerLenders: [],
+    sources: [...new Set(definers.map(webPlaceOf))].sort(),
+  };
 }
 
 /** The text does not depend on other stacks, which could otherwise change the route. */
@@ -253,6 +157,37 @@ function lostName({ kind, name, stack, lenders }: BoundName): SkepError {
   return invalidArgument(
     `the ${kind} ${name} ${fault} in ${place}: if it has moved, use ${otherName}, or run skep stack deploy for this site as an admin`,
   );
+}
+
+function otherCopy({ name, stack, lenders }: BoundName): SkepError {
+  return invalidArgument(
+    `the middleware ${name} is not defined in ${namesOfStacks(lenders.length > 0 ? lenders : [stack])}, and that of the swarm protects differently: to accept it, use ${name}@file, or run skep stack deploy for this site as an admin`,
+  );
+}
+
+function ofDeployer({ kind, name }: Name): SkepError {
+  const help =
+    kind === 'login'
+      ? 'use the full name of the service'
+      : 'copy it to the swarm with skep ingress middleware add --from-service';
+  return invalidArgument(
+    `the ${kind} ${name} only exists where another deployer can change it: if that one is meant, ${help}`,
+  );
+}
+
+/** The `guards` of a middleware that has a fault. They equal no others. */
+export const UNKNOWN_GUARDS = 'unknown';
+
+/** Returns a hash of whom a middleware admits, with its chains and its login service; undefined for everybody. */
+function hashGuards(reference: string, context: RouterContext): string | undefined {
+  const guards = stepsOfMiddlewares([reference], undefined, context)
+    .filter(isGuard)
+    .map(({ allow, password, login }) => [
+      allow?.blocks.toSorted(),
+      password?.users.map(({ name, passwordHash }) => `${name}:${passwordHash}`).sort(),
+      login && [login.serviceId, login.target.port, login.path],
+    ]);
+  return guards.length === 0 ? undefined : longHashOf(JSON.stringify(guards));
 }
 
 function createScopes(services: readonly WebService[], ofSwarm: (name: string) => Options | undefined) {
@@ -271,7 +206,109 @@ function createScopes(services: readonly WebService[], ofSwarm: (name: string) =
     );
     return writers.get(definition);
   };
-  return { all, writerOf, scopeOf: (...stacks: readonly string[]) => scopes(stacks.join('\n')) };
+  const hashes = new Map<Options, string | undefined>();
+  const guardsOf = (options: Options, reference: string, context: RouterContext) => {
+    if (!hashes.has(options)) {
+      // A chain may lead back to itself.
+      hashes.set(options, UNKNOWN_GUARDS);
+      hashes.set(
+        options,
+        tryOr(() => hashGuards(reference, context), UNKNOWN_GUARDS),
+      );
+    }
+    return hashes.get(options);
+  };
+  const scopeOf = (...stacks: readonly string[]) => scopes(stacks.join('\n'));
+  return { all, ofSwarm, writerOf, guardsOf, scopeOf };
+}
+
+type Scopes = ReturnType<typeof createScopes>;
+
+/** Returns among which services `text`, a name or the address of a login, is looked up for the routes of `user`. */
+function placeOf(
+  { all, ofSwarm, writerOf, scopeOf }: Scopes,
+  user: WebService,
+  [kind, text]: readonly ['middleware' | 'service' | 'login', string],
+  definition: Options | undefined,
+) {
+  const name = kind === 'login' ? all.logins(text).name : text;
+  const writer = definition === undefined ? user : writerOf(definition);
+  const stack = stackKeyOf(writer);
+  const key = { kind, stack, name };
+  const boundAs = (one: Name) =>
+    findName(writer?.boundNames?.items, one) ?? findName(user.boundNames?.items, one);
+  const bound = boundAs(key);
+  const isOwn = kind !== 'login' && stack !== '' && scopeOf(stack).definers(`${kind}s`, name).length > 0;
+  const lenders = isOwn ? [] : bound?.lenders;
+  const whole = lenders === undefined ? all : scopeOf(stack, ...lenders);
+  const possible = kind === 'login' ? whole.logins(text).possible : whole.possible(`${kind}s`, name);
+  const { sources } = bound ?? (kind === 'login' ? boundAs({ ...key, kind: 'domain' }) : undefined) ?? {};
+  const trusted = possible.filter(
+    (one) => isTrusted(one, writer, sources) || (kind === 'login' && one.spec.name.toLowerCase() === name),
+  );
+  const hidesSome = trusted.length < possible.length;
+  return { writer, key, bound, hidesSome, scope: hidesSome ? createScope(trusted, ofSwarm) : whole };
+}
+
+function contextOf(
+  scopes: Scopes,
+  settings: IngressSpec | undefined,
+  user: WebService,
+  onFound?: (name: BoundName) => void,
+): RouterContext {
+  const guardsOf = (options: Options, reference: string, definition?: Options) => {
+    const silent = contextOf(scopes, settings, user);
+    const middleware: RouterContext['middleware'] = (link, chain) =>
+      silent.middleware(link, chain ?? definition);
+    return scopes.guardsOf(options, reference, { ...silent, middleware });
+  };
+  const acceptsCopy = ({ name, guards, copy }: BoundName, options: Options) =>
+    guards === undefined ||
+    copy === 'asked' ||
+    (guards !== UNKNOWN_GUARDS && guards === guardsOf(options, `${name}@file`));
+  return {
+    entryPoints: settings?.entryPoints ?? {},
+    hasTrustedProxies: (settings?.trustedProxies.length ?? 0) > 0,
+    middleware: (reference, definition) => {
+      const { name, provider } = referenceOf(reference);
+      if (provider !== '') return scopes.ofSwarm(name);
+      const { key, bound, scope, hidesSome } = placeOf(scopes, user, ['middleware', name], definition);
+      const [found, definers] = [scope.middleware(name), scope.definers('middlewares', name)];
+      if (found === undefined) {
+        if (mayBeRedirect(name) || (bound === undefined && !hidesSome)) return undefined;
+        throw bound === undefined ? ofDeployer(key) : lostName(bound);
+      }
+      if (definers.length === 0) {
+        if (bound !== undefined && !acceptsCopy(bound, found)) throw otherCopy(bound);
+        // The swarm's copy only stands in for the lenders until they return.
+        onFound?.({ ...foundIn(key, []), lenders: bound?.lenders ?? [], copy: 'used' });
+      } else if (onFound !== undefined) {
+        const guards = guardsOf(found, name, definition);
+        onFound({ ...foundIn(key, definers), ...(guards && { guards }) });
+      }
+      return found;
+    },
+    service: (name, definition) => {
+      const { key, scope } = placeOf(scopes, user, ['service', name], definition);
+      const found = scope.service(name);
+      onFound?.(foundIn(key, scope.definers('services', name)));
+      return found;
+    },
+    loginAt: (address, definition) => {
+      const { writer, key, bound, scope, hidesSome } = placeOf(scopes, user, ['login', address], definition);
+      const { find, isKnown, possible } = scope.logins(address);
+      if (bound !== undefined && !isKnown) throw lostName(bound);
+      if (hidesSome && !isKnown) throw ofDeployer(key);
+      const { login, named } = find(writer);
+      const found = foundIn(
+        key,
+        possible.filter(({ id }) => id === login.serviceId),
+      );
+      // A domain may move to any stack that the writer trusts.
+      onFound?.(named === undefined ? { ...found, kind: 'domain', lenders: [] } : found);
+      return login;
+    },
+  };
 }
 
 /**
@@ -282,53 +319,8 @@ export function createContexts(
   services: readonly WebService[],
   settings: IngressSpec | undefined,
 ): (user: WebService, onFound?: (name: BoundName) => void) => RouterContext {
-  const ofSwarm = (name: string) => settings && middlewaresOf(settings.middlewares).get(name);
-  const { all, writerOf, scopeOf } = createScopes(services, ofSwarm);
-  return (user, onFound) => {
-    const placeOf = (
-      kind: 'middleware' | 'service' | 'login',
-      name: string,
-      definition: Options | undefined,
-    ) => {
-      const writer = definition === undefined ? user : writerOf(definition);
-      const stack = stackKeyOf(writer);
-      const key = { kind, stack, name };
-      const bound = findName(writer?.boundNames?.items, key) ?? findName(user.boundNames?.items, key);
-      const isOwn = kind !== 'login' && stack !== '' && scopeOf(stack).definers(`${kind}s`, name).length > 0;
-      const lenders = isOwn ? [] : bound?.lenders;
-      return { writer, key, bound, scope: lenders === undefined ? all : scopeOf(stack, ...lenders) };
-    };
-    return {
-      entryPoints: settings?.entryPoints ?? {},
-      hasTrustedProxies: (settings?.trustedProxies.length ?? 0) > 0,
-      middleware: (reference, definition) => {
-        const { name, provider } = referenceOf(reference);
-        if (provider !== '') return ofSwarm(name);
-        const { key, bound, scope } = placeOf('middleware', name, definition);
-        const found = scope.middleware(name);
-        const definers = scope.definers('middlewares', name);
-        // The swarm's copy may be out of date, so it only stands in for the lenders until they return.
-        const awaited = definers.length === 0 && bound !== undefined ? { lenders: bound.lenders } : {};
-        if (found !== undefined) onFound?.({ ...foundIn(key, definers), ...awaited });
-        else if (bound !== undefined && !mayBeRedirect(name)) throw lostName(bound);
-        return found;
-      },
-      service: (name, definition) => {
-        const { key, scope } = placeOf('service', name, definition);
-        const found = scope.service(name);
-        onFound?.(foundIn(key, scope.definers('services', name)));
-        return found;
-      },
-      loginAt: (address, definition) => {
-        const { writer, key, bound, scope } = placeOf('login', all.logins(address).name, definition);
-        const { find, isKnown } = scope.logins(address);
-        if (bound !== undefined && !isKnown) throw lostName(bound);
-        const { login, named } = find(writer);
-        if (named !== undefined) onFound?.(foundIn(key, [named]));
-        return login;
-      },
-    };
-  };
+  const scopes = createScopes(services, (name) => settings && middlewaresOf(settings.middlewares).get(name));
+  return (user, onFound) => contextOf(scopes, settings, user, onFound);
 }
 
 /** Reports whether a context gives the same answer as an earlier one. */

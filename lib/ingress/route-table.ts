@@ -14,9 +14,10 @@ import { isSameData } from '../same-data.ts';
 import { claimOf } from './domain.ts';
 import { GUARDS, withGuardsOf } from './guards.ts';
 import { hasOwnDomains, isWebService, usesLabels } from './ingress.ts';
+import type { WebService } from './named-services.ts';
 import { ownRoutes, redirectRoutes, type StepResolver, withOwnSettings } from './own-routes.ts';
 import { type RankedRoute, rankAmong } from './priorities.ts';
-import { createContexts, type Lookup, recording, type WebService } from './references.ts';
+import { createContexts, type Lookup, recording } from './references.ts';
 import { type IgnoredLabels, listOf, traefikLabelsOf } from './traefik-labels.ts';
 import {
   type LabelledRoute,
@@ -233,14 +234,15 @@ let last:
     }
   | undefined;
 
-function isSameService(left: WebService, right: WebService | undefined): boolean {
+export function isSameService(left: WebService, right: WebService | undefined): boolean {
   return (
     left.id === right?.id &&
     left.spec === right.spec &&
     left.createdAtMs === right.createdAtMs &&
     left.prunedUntilMs === right.prunedUntilMs &&
     left.leavesAtMs === right.leavesAtMs &&
-    left.boundNames === right.boundNames
+    left.boundNames === right.boundNames &&
+    left.lendsTo === right.lendsTo
   );
 }
 

@@ -16,6 +16,7 @@ import { replacementsOf, sitesIn, withRemainingAccess } from '../ingress/withdra
 import { isSameData } from '../same-data.ts';
 import { servesPreviousOnly, specBefore } from './previous-version.ts';
 import { mayServePrevious } from './release.ts';
+import { withServingGuards } from './serving-guards.ts';
 
 function routesAt(routes: readonly WebRoute[], match: WebMatch): readonly WebRoute[] {
   return routes.filter(({ matches }) => matches.some((other) => isSameAddress(match, other)));
@@ -137,6 +138,8 @@ function hasSameRoutes(one: Service, other: Service | undefined): boolean {
     'spec',
     'previousSpec',
     'inheritedSites',
+    'boundNames',
+    'lendsTo',
   ] as const;
   return (
     other !== undefined &&
@@ -179,4 +182,10 @@ export function withKeptRoutes(
     );
   lastResults.set(tableOf, { services: [...services], settings, table });
   return table;
+}
+
+/** Returns the routes that `skep ingress ls` shows. */
+export function listedTable(services: readonly Service[], settings: IngressSpec | undefined): RouteTable {
+  const table = withServingGuards(routeTable(services, settings), services, settings);
+  return withKeptRoutes(() => table, services, settings);
 }

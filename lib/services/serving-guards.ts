@@ -15,8 +15,9 @@ import { admitsMore, droppedKinds, isProtected, widenedLists, withGuardsOf } fro
 import { webSettingsOf } from '../ingress/ingress.ts';
 import { covers, isSameAddress } from '../ingress/matches.ts';
 import { labelsOf } from '../ingress/mixed-routes.ts';
+import { stackKeyOf } from '../ingress/named-services.ts';
 import { hostsCovering } from '../ingress/priorities.ts';
-import { findName, stackKeyOf } from '../ingress/references.ts';
+import { findName } from '../ingress/references.ts';
 import { type RouteTable, routeTable, type ServiceRoutes } from '../ingress/route-table.ts';
 import { listOf, middlewaresOf, referenceOf, traefikLabelsOf } from '../ingress/traefik-labels.ts';
 import { groupBy } from '../lists.ts';
@@ -126,13 +127,14 @@ function withDroppedMiddlewares(
   const references = new Set(routers.flatMap((router) => listOf(router, 'middlewares')));
   for (const reference of references) {
     const { name, provider } = referenceOf(reference);
-    if (provider !== '' || (settings && middlewaresOf(settings.middlewares).has(name))) continue;
+    if (provider !== '') continue;
     let options = definitionIn(service.spec, name);
     const bound = findName(service.boundNames?.items, {
       kind: 'middleware',
       stack: stackKeyOf(service),
       name,
     });
+    if (bound?.guards === undefined && settings && middlewaresOf(settings.middlewares).has(name)) continue;
     const lenders = serving.filter((other) => bound?.lenders.includes(stackKeyOf(other)));
     if (options === undefined && ![...members, ...lenders].some(({ spec }) => definitionIn(spec, name))) {
       [options] = members.flatMap(({ previousSpec }) => definitionIn(previousSpec, name) ?? []);

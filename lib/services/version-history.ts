@@ -11,6 +11,7 @@ import {
 import { ingressOf } from '../ingress/ingress.ts';
 import { groupBy } from '../lists.ts';
 import { isRecord } from '../text/json-fields.ts';
+import { longHashOf } from '../text/text-hash.ts';
 import { isSameTaskSpec } from './file-versions.ts';
 import { mayRestart } from './restart-rule.ts';
 import { isJob } from './service-mode.ts';
@@ -35,14 +36,6 @@ function withSortedFields(_name: string, value: unknown): unknown {
   return Object.fromEntries(Object.entries(value).sort(([left], [right]) => (left < right ? -1 : 1)));
 }
 
-/** FNV-1a with 64 bits. The dashboard's page also loads this file, and has no `node:crypto`. */
-function hashOf(text: string): string {
-  let hash = 0xcbf29ce484222325n;
-  for (const byte of new TextEncoder().encode(text))
-    hash = BigInt.asUintN(64, (hash ^ BigInt(byte)) * 0x100000001b3n);
-  return hash.toString(36);
-}
-
 /**
  * Identifies what a version runs. Leaves out what a rollback or a restore may change: the contents of files, networks
  * and placement. Keys are stored, so later releases have to compute the same.
@@ -56,7 +49,7 @@ export function versionKey(task: TaskSpec): string {
     [container, files, task.sidecars, task.restart.condition, task.forceUpdate],
     withSortedFields,
   );
-  const key = hashOf(text);
+  const key = longHashOf(text);
   keys.set(task, key);
   return key;
 }

@@ -6,3 +6,11 @@ export function hashOf(text: string): number {
   }
   return hash;
 }
+
+/** FNV-1a with 64 bits. The dashboard's page also loads this file, and has no `node:crypto`. */
+export function longHashOf(text: string): string {
+  let hash = 0xcbf29ce484222325n;
+  for (const byte of new TextEncoder().encode(text))
+    hash = BigInt.asUintN(64, (hash ^ BigInt(byte)) * 0x100000001b3n);
+  return hash.toString(36);
+}

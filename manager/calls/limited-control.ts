@@ -38,7 +38,7 @@ import { requireDeployer } from '../access/core/check-changes.ts';
 import { withDefaultStack } from '../access/core/default-stack.ts';
 import { earlierProofs, isDisguised, needsProof } from '../access/core/images.ts';
 import { requireLimitedRepository, shownRepository } from '../access/core/repositories.ts';
-import { visiblePaths } from '../access/core/routes.ts';
+import { visiblePaths, visibleRoutes } from '../access/core/routes.ts';
 import { createVolumeFilter, ownsOrShares, visibleEvents, visibleView } from '../access/core/visible.ts';
 import { shownStack } from '../access/core/visible-stacks.ts';
 import { withVisibleWarnings } from '../access/core/visible-warnings.ts';
@@ -216,7 +216,8 @@ function limitedReads({ caller, view, visible, checked }: LimitedCall, find: Fin
       // The proxy of another stack also decides about the caller's sites.
       const { labelOwner: owner, closedPaths } = await checked().getCluster(request, call);
       const items = visiblePaths(view(), caller, closedPaths?.items ?? []);
-      const cluster = items.length === 0 ? own : { ...own, closedPaths: { items } };
+      const routes = request.withRoutes === true && { routes: visibleRoutes(view(), seen()) };
+      const cluster = { ...own, ...routes, ...(items.length > 0 && { closedPaths: { items } }) };
       if (owner === undefined) return cluster;
       return { ...cluster, labelOwner: seesEverything(caller) ? owner : { ...owner, name: '' } };
     },

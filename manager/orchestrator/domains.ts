@@ -12,6 +12,8 @@ import {
   withoutDomain,
   withoutMove,
 } from '../../lib/ingress/domain-moves.ts';
+import { listRoutes } from '../../lib/ingress/route-list.ts';
+import { createNameFinder, isSameService } from '../../lib/ingress/route-table.ts';
 import { isSameData } from '../../lib/same-data.ts';
 import { hasEnded } from '../../lib/services/deploys.ts';
 import { exposedPortsOf } from '../../lib/services/exposed-ports.ts';
@@ -20,10 +22,9 @@ import { stackOf } from '../../lib/text/labels.ts';
 import { withoutRefused } from '../rules/check/refused-decisions.ts';
 import { successionAtMs } from '../rules/deploys/standing.ts';
 import { sitesNeeding } from '../rules/stacks/stack-domains.ts';
-
 import { areObjectsArriving } from '../rules/swarm/recovery.ts';
-
 import { revisionChanges } from '../rules/versions/service-revisions.ts';
+import { deployersOf, withDeployers, withFoundNames } from '../rules/web/bound-names.ts';
 import { isReadyForDomains } from '../rules/web/web-readiness.ts';
 import { proxyFactsOf } from '../rules/web/web-routes.ts';
 import { managersHave } from '../store/core/manager-formats.ts';
@@ -223,4 +224,46 @@ export const decideOwnProxies: Decide = (view) => {
   return {
     changes: [{ kind: 'put', object: items.length === 0 ? cluster : { ...cluster, ownProxies: { items } } }],
   };
+};
+
+function withUnservedSince(service: Service, isUnserved: boolean, nowMs: number): Service {
+  const { unservedSinceMs, ...served } = service;
+  if (isUnserved === (unservedSinceMs !== undefined)) return service;
+  return isUnserved ? { ...service, unservedSinceMs: nowMs } : served;
+}
+
+/** A cache of the last state in which {@link decideWebNames} had nothing to do. */
+let settled: { readonly services: readonly Service[]; readonly others: unknown } | undefined;
+
+/** Stores what the names in routes mean, which services deployers can change, and since when a route is not served. */
+export const decideWebNames: Decide = (view, { nowMs }) => {
+  const [pass, services, settings] = [createPass(), view.servicesBy.onWeb(), view.cluster?.spec.ingress];
+  if (services.length === 0 || !managersHave(view, 'boundNames') || areObjectsArriving(view))
+    return toDecision(pass);
+  const deployers = deployersOf(view);
+  const others = [settings, deployers, services.map(({ unservedSinceMs }) => unservedSinceMs)];
+  if (
+    isSameData(others, settled?.others) &&
+    services.every((one, at) => isSameService(one, settled?.services[at]))
+  )
+    return toDecision(pass);
+  const changesAny = (change: (service: Service) => Service): boolean => {
+    for (const service of services) {
+      const changed = isFull(pass) ? service : change(service);
+      if (changed !== service) put(pass, changed);
+    }
+    return pass.budget.changes.length > 0;
+  };
+  const find = createNameFinder(services, settings);
+  // Names come first, so that a site keeps what it has when that gets a deployer.
+  if (
+    changesAny((one) => withFoundNames(one, find(one))) ||
+    changesAny((one) => withDeployers(one, deployers))
+  )
+    return toDecision(pass);
+  const { routes } = listRoutes({ services, settings, nodes: [], networks: [], unreachable: new Set() });
+  const unserved = new Set(routes.flatMap(({ state, service }) => (state === 'not-served' ? service : [])));
+  if (!changesAny((one) => withUnservedSince(one, unserved.has(one.spec.name), nowMs)))
+    settled = { services: [...services], others };
+  return toDecision(pass);
 };

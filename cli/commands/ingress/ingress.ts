@@ -2,13 +2,11 @@ import { nodeName } from '../../../lib/cluster/nodes.ts';
 import { nodeHas } from '../../../lib/domain/abilities.ts';
 import type { Node } from '../../../lib/domain/objects.ts';
 import { type ListedRoute, listRoutes, unreachableServices } from '../../../lib/ingress/route-list.ts';
-import { routeTable } from '../../../lib/ingress/route-table.ts';
 import { isNameFor } from '../../../lib/ingress/site-certificates.ts';
 import { absentNodeWarnings } from '../../../lib/ingress/swarm-settings.ts';
 import { shortList } from '../../../lib/lists.ts';
-import { withKeptRoutes } from '../../../lib/services/kept-routes.ts';
+import { listedTable } from '../../../lib/services/kept-routes.ts';
 import { mayBeOwnProxy } from '../../../lib/services/own-proxies.ts';
-import { withServingGuards } from '../../../lib/services/serving-guards.ts';
 import type { CertificateSummary } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
 import { type Column, type FilterTests, filterRows, formatList, isTable } from '../../format/list.ts';
@@ -104,12 +102,12 @@ function earlierLeaderWarnings(nodes: readonly Node[]): readonly string[] {
 
 async function list(context: Context, options: ListOptions): Promise<void> {
   const control = context.control();
-  const [{ services }, { nodes }, { networks }, { spec, labelOwner, closedPaths }, { tasks }] =
+  const [{ services }, { nodes }, { networks }, { spec, labelOwner, closedPaths, routes: told }, { tasks }] =
     await Promise.all([
       control.listServices({}),
       control.listNodes({}),
       control.listNetworks({}),
-      control.getCluster({ withoutTokens: true }),
+      control.getCluster({ withoutTokens: true, withRoutes: true }),
       control.listTasks({ serviceReferences: [], nodeReferences: [], desiredRunning: true }),
     ]);
   const hasCertificates = nodes.every(
@@ -126,11 +124,13 @@ async function list(context: Context, options: ListOptions): Promise<void> {
     labelOwner,
     closedPaths: closedPaths?.items,
   };
-  const table = withServingGuards(routeTable(services, spec.ingress), services, spec.ingress);
-  const { routes, warnings } = listRoutes(
-    facts,
-    withKeptRoutes(() => table, services, spec.ingress),
-  );
+  const table = new Map(listedTable(services, spec.ingress));
+  for (const { serviceId, web, rules } of told?.items ?? []) {
+    const derived = table.get(serviceId);
+    if (derived !== undefined)
+      table.set(serviceId, { ...derived, web, rules: new Map(Object.entries(rules)) });
+  }
+  const { routes, warnings } = listRoutes(facts, table);
   const failing = new Set(
     (await listedProblems(context, options)).flatMap(({ kind, object }) =>
       kind === 'requests-fail' ? object : [],

@@ -10,15 +10,21 @@ import type {
   ServiceSpec,
   WebMatch,
   WebRoute,
+  WebStep,
 } from '../../../lib/domain/objects.ts';
+import { limitsClients } from '../../../lib/ingress/access.ts';
 import { addressOfClosed, releaseCommand } from '../../../lib/ingress/closed-paths.ts';
 import { movingRoutes } from '../../../lib/ingress/domain-moves.ts';
 import { labelsOf } from '../../../lib/ingress/mixed-routes.ts';
-import { findName, stackKeyOf } from '../../../lib/ingress/references.ts';
+import { stackKeyOf } from '../../../lib/ingress/named-services.ts';
+import { findName } from '../../../lib/ingress/references.ts';
 import type { RouteTable } from '../../../lib/ingress/route-table.ts';
 import { listOf, middlewaresOf, referenceOf, traefikLabelsOf } from '../../../lib/ingress/traefik-labels.ts';
+import { ANY_SWARM } from '../../../lib/ingress/traefik-middlewares.ts';
 import { isSameData } from '../../../lib/same-data.ts';
+import { listedTable } from '../../../lib/services/kept-routes.ts';
 import { ownProxies } from '../../../lib/services/own-proxies.ts';
+import type { VisibleRoutes } from '../../../proto/messages.ts';
 import { isShared, isSharedDomain, placeOfService } from '../../rules/owners/places.ts';
 import { withBoundNames } from '../../rules/web/bound-names.ts';
 import { heirServices } from '../../rules/web/closed-path-rules.ts';
@@ -205,9 +211,11 @@ function requireOwnTargets(candidate: Candidate, { name, steps, refusal }: WebRo
   }
 }
 
-function withoutPriorities(table: RouteTable, id: string): unknown {
+/** Leaves out the ranks, and why a route is refused. */
+function effectOf(table: RouteTable, id: string): unknown {
   return table.get(id)?.web.routes.map((route) => ({
     ...route,
+    refusal: route.refusal !== undefined,
     matches: route.matches.map((match) => ({ ...match, priority: 0 })),
   }));
 }
@@ -223,7 +231,7 @@ export function requireOwnRoutes(
   const after = routesOf(view, completed);
   for (const [id, entry] of before) {
     if (after.get(id)?.web === entry.web || mayChange(id)) continue;
-    if (isSameData(withoutPriorities(before, id), withoutPriorities(after, id))) continue;
+    if (isSameData(effectOf(before, id), effectOf(after, id))) continue;
     const help =
       'it uses a router, service, middleware or login with a name that this change defines or removes';
     throw denied(caller, 'change the routes of a service of another stack', SWARM_OPERATOR, help);
@@ -269,6 +277,59 @@ export function requireSameLabelUse(
     SWARM_OPERATOR,
     'an admin can first decide about them with skep swarm update --traefik-labels serve, or ignore',
   );
+}
+
+/** Returns as much of a step as a list of routes shows. */
+function outlineOf({
+  allow,
+  password,
+  login,
+  redirect,
+  https,
+  otherHost,
+  maintenance,
+  compress,
+}: WebStep): WebStep {
+  return {
+    ...(limitsClients(allow) && { allow: { blocks: ['0.0.0.0/32'] } }),
+    ...(password && { password: { ...password, realm: '', users: [] } }),
+    ...(login && {
+      login: {
+        ...ANY_SWARM.loginAt(''),
+        serviceId: login.serviceId,
+        host: '(hidden)',
+        requestHeaders: [],
+        responseHeaders: [],
+        cookies: [],
+      },
+    }),
+    ...(redirect && { redirect: { ...redirect, pattern: '', replacement: '' } }),
+    ...(https && { https }),
+    ...(otherHost && { otherHost }),
+    ...(maintenance && { maintenance }),
+    ...(compress && { compress }),
+  };
+}
+
+/** Returns the routes of the caller's services. A reason may name others, so the caller only gets those that it can derive. */
+export function visibleRoutes(view: StoreView, seen: StoreView): VisibleRoutes {
+  const tableIn = ({ servicesBy, cluster }: StoreView) =>
+    listedTable(servicesBy.onWeb(), cluster?.spec.ingress);
+  const whole = tableIn(view);
+  const items = [...tableIn(seen)].map(([serviceId, derived]) => {
+    const { web, rules } = whole.get(serviceId) ?? derived;
+    const isKnown = ({ refusal }: WebRoute) =>
+      refusal === undefined || derived.web.routes.some((route) => route.refusal === refusal);
+    const routes = web.routes.map((route) => ({
+      ...route,
+      steps: route.steps.map(outlineOf),
+      ...(!isKnown(route) && {
+        refusal: 'it needs something outside of its stack; an operator can see the reason',
+      }),
+    }));
+    return { serviceId, web: { ...web, routes }, rules: Object.fromEntries(rules) };
+  });
+  return { items };
 }
 
 function placeOfPath({ stack, service }: ClosedPath): Place {

@@ -185,6 +185,8 @@ const FIFTH_FIELDS: FieldPaths = {
     ['history'],
     ['unprovenImages'],
     ['boundNames'],
+    ['lendsTo'],
+    ['unservedSinceMs'],
   ],
   // Not `admission`, which only exists after `limitedStacks`. Without it, no task of those stacks would start.
   task: [['status', 'container', 'wasNodeFull'], ['unprovenImages']],

@@ -1,25 +1,11 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Change } from '../../../lib/domain/objects.ts';
-import { hasEnded } from '../../../lib/services/deploys.ts';
 import { storeOfCall } from '../../../manager/calls/call-store.ts';
-import { plannedRemovals } from '../../../manager/rules/deploys/last-removals.ts';
-import { serviceRemoval } from '../../../manager/rules/services/service-rules.ts';
-import { sitesNeeding } from '../../../manager/rules/stacks/stack-domains.ts';
-import { routesOf, servingRoutesOf } from '../../../manager/rules/web/web-routes.ts';
+import { servingRoutesOf } from '../../../manager/rules/web/web-routes.ts';
 import { routeFor } from '../../lib/ingress/labelled-services.ts';
 import { ADMINISTRATOR, callBy, tokenCaller } from '../../samples/call.ts';
-import { openTwoStacks } from './two-stacks.ts';
-
-const PORT = 'services.app.loadbalancer.server.port=80';
-const labelled = (...lines: readonly string[]) => ({
-  deploy: { labels: ['traefik.enable=true', ...lines.map((line) => `traefik.http.${line}`)] },
-});
-const header = (value: string) => `middlewares.m.headers.customrequestheaders.X-Stack=${value}`;
-const site = (stack: string, ...lines: readonly string[]) =>
-  labelled(`routers.web.rule=Host(\`${stack}.test\`)`, ...lines);
-const guarded = (stack: string, ...lines: readonly string[]) =>
-  site(stack, PORT, 'routers.web.middlewares=m', ...lines);
+import { guarded, header, labelled, openSwarm, PORT, site } from './sites-of-stacks.ts';
 
 /** Each way in which the site of a stack names its service `other`. */
 const FILES: Readonly<Record<string, (stack: string) => Readonly<Record<string, object>>>> = {
@@ -35,43 +21,6 @@ const FILES: Readonly<Record<string, (stack: string) => Readonly<Record<string, 
     other: { networks: ['common'], 'x-ingress': [`login.${stack}.test`] },
   }),
 };
-
-async function openSwarm(role: string) {
-  const { store, must, admin, image } = await openTwoStacks();
-  await admin('network create -d overlay common');
-  for (const stack of ['one', 'two']) await admin(`share add network common --stack ${stack}`);
-  const skep = (stack: string, line: string, input = '') =>
-    must(role === 'admin' ? ADMINISTRATOR : tokenCaller({ role: 'deployer', stack }), line, input);
-  const deploy = (stack: string, parts: Readonly<Record<string, object>>) => {
-    const services = Object.fromEntries(
-      Object.entries(parts).map(([name, part]) => [name, { image, ...part }]),
-    );
-    const file = JSON.stringify({ services, networks: { common: { external: true } } });
-    return skep(stack, `stack deploy -q --detach --prune -c - ${stack}`, file);
-  };
-  const routeOf = (stack: string) =>
-    routeFor(routesOf(store.view()), `https://${stack}.test`) ?? assert.fail(`${stack} has no route`);
-  const succeed = async () => {
-    await store.update((view) =>
-      [...view.services.values()]
-        .filter((one) => one.prunedUntilMs !== undefined && sitesNeeding(view, one).length === 0)
-        .map(serviceRemoval),
-    );
-    await store.update((view) =>
-      [...view.deploys.values()]
-        .filter((one) => !hasEnded(one))
-        .flatMap((one) => [
-          ...plannedRemovals(view, one),
-          { kind: 'put', object: { ...one, state: 'succeeded' } },
-        ]),
-    );
-  };
-  const asOfEarlierRelease = () =>
-    store.update(({ services }) =>
-      [...services.values()].map(({ boundNames: _, ...object }) => ({ kind: 'put', object })),
-    );
-  return { store, must, admin, skep, deploy, routeOf, succeed, asOfEarlierRelease };
-}
 
 for (const role of ['deployer', 'admin']) {
   describe(`two stacks with the same names, each from its ${role}`, () => {

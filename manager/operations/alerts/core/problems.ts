@@ -212,7 +212,8 @@ function routeConditions(view: StoreView): readonly Condition[] {
       ...({ kind: 'route-not-served', severity: 'warning', help: 'skep ingress ls' } as const),
       summary: `service ${name} is not served at ${shortList(routes.map(({ address }) => address))}`,
       cause: routes[0]?.reason ?? '',
-      ...{ sinceMs: service.updatedAtMs, dueAtMs: service.updatedAtMs + ROUTE_MS },
+      sinceMs: service.unservedSinceMs ?? service.updatedAtMs,
+      dueAtMs: service.updatedAtMs + ROUTE_MS,
     })),
   );
 }
