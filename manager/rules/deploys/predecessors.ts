@@ -25,7 +25,7 @@ import { createOverlay } from '../../store/core/overlay.ts';
 import type { StoreView } from '../../store/store.ts';
 import { closedRoutesOf } from '../web/closed-path-rules.ts';
 import { separatelyAsked, webServicesOf } from '../web/past-sites.ts';
-import { withAccessOfHolders } from '../web/rollback-access.ts';
+import { withAccessOfHolders, withLentLists } from '../web/rollback-access.ts';
 import { routesOf, webServicesAfter } from '../web/web-routes.ts';
 
 /** What an earlier attempt has left of a successor has not replaced anything yet. */
@@ -135,7 +135,12 @@ export function narrowedPredecessors(
     const others = successors.filter(({ id }) => id !== service.id);
     const all = [...taken, ...renamed];
     const spec = withoutLeakingSites(
-      withGuardsOfHeir(view, goal.view, others, withRemainingAccess(service.spec, all)),
+      withGuardsOfHeir(
+        view,
+        goal.view,
+        others,
+        withLentLists(view, others, withRemainingAccess(service.spec, all)),
+      ),
       withoutUntriedLogins(view, all),
       (one) => closedRoutesOf(view, [{ kind: 'put', object: { ...service, spec: one } }]),
     );

@@ -93,11 +93,20 @@ export function withOldGuards(
   const isDefined = (name: string) => deployed.some(({ spec }) => middlewaresIn(spec.labels)?.has(name));
   return deployed.flatMap((service) => {
     const { id, spec } = service;
-    const old = view.services.get(id)?.spec.labels;
-    if (old === undefined || isSameData(old, spec.labels) || !middlewaresIn(old)?.size) return [];
+    const own = view.services.get(id)?.spec.labels ?? {};
+    if (isSameData(own, spec.labels) || !middlewaresIn(spec.labels)?.size) return [];
+    const givesUp = (other: Service, name: string) =>
+      middlewaresIn(other.spec.labels)?.has(name) &&
+      !deployed.some((next) => next.id === other.id && middlewaresIn(next.spec.labels)?.has(name));
+    const others = othersOnWeb(view, service);
+    const oldOf = (name: string) =>
+      middlewaresIn(own)?.has(name) ? own : (others.find((other) => givesUp(other, name))?.spec.labels ?? {});
     const users = storedOf(deployed.filter((other) => other.id !== id && hasOldCode(other)));
-    const names = [...namesUsedBy(users, storedOf(deployed))];
-    const labels = names.reduce((asked, name) => withOldGuard(asked, old, name, isDefined), spec.labels);
+    const names = [...namesUsedBy(users, [...storedOf(deployed), ...others])];
+    const labels = names.reduce(
+      (asked, name) => withOldGuard(asked, oldOf(name), name, isDefined),
+      spec.labels,
+    );
     return labels === spec.labels ? [] : { ...service, spec: { ...spec, labels } };
   });
 }

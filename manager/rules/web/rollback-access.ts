@@ -7,7 +7,13 @@ import { heldAddresses } from '../../../lib/ingress/domain-moves.ts';
 import { claimedAddresses, isWebService, webSettingsOf } from '../../../lib/ingress/ingress.ts';
 import type { AccessKeeper, Rollback } from '../../../lib/ingress/kept-access.ts';
 import { keptAccess, newestLists, whyOpening, withTodaysAccess } from '../../../lib/ingress/kept-access.ts';
-import { hasLostAllSites, hostOf, withoutHosts } from '../../../lib/ingress/mixed-routes.ts';
+import {
+  hasLostAllSites,
+  hostOf,
+  labelsOf,
+  replaceLabels,
+  withoutHosts,
+} from '../../../lib/ingress/mixed-routes.ts';
 import { hostsCovering } from '../../../lib/ingress/priorities.ts';
 import { refusedOnlyIn, routeTable } from '../../../lib/ingress/route-table.ts';
 import { traefikLabelsOf } from '../../../lib/ingress/traefik-labels.ts';
@@ -175,6 +181,36 @@ export function withLastAccess(
   }, earlier);
 }
 
+/** Narrows the middlewares that other stacks use to the lists that they have in `successors`, as after a rename. */
+export function withLentLists(
+  view: StoreView,
+  successors: readonly Service[],
+  spec: ServiceSpec,
+): ServiceSpec {
+  const stack = stackOf({ spec })?.toLowerCase() ?? '';
+  const own = traefikLabelsOf(spec.labels)?.middlewares;
+  if (!own?.size) return spec;
+  const lent = view.servicesBy
+    .onWeb()
+    .filter((user) => stackOf(user) !== stackOf({ spec }))
+    .flatMap(({ boundNames }) => boundNames?.items ?? [])
+    .flatMap(({ kind, name, sources }) => (kind === 'middleware' && sources.includes(stack) ? name : []));
+  const newer = successors
+    .filter((one) => one.spec.name !== spec.name && one.prunedUntilMs === undefined)
+    .map(({ spec: next }) => ({
+      ...next,
+      labels: [...(traefikLabelsOf(next.labels)?.middlewares ?? [])]
+        .filter(([name]) => !lent.includes(name))
+        .reduce((labels, [, options]) => replaceLabels(labels, labelsOf(options), {}), next.labels),
+    }))
+    .filter(({ labels }) => [...own.keys()].some((name) => traefikLabelsOf(labels)?.middlewares.has(name)));
+  const {
+    spec: { labels },
+    closedHosts,
+  } = newestLists(spec, newer);
+  return labels === spec.labels ? spec : withoutHosts({ ...spec, labels }, closedHosts);
+}
+
 interface StackReturn {
   /** The services of today that the rollback changes or removes. */
   readonly leaving: readonly Service[];
@@ -208,7 +244,7 @@ export function withAccessOfSuccessors(
         ended.service === spec.name &&
         (current === undefined || heirs.some(({ service }) => service !== spec.name)),
     );
-    const narrowed = withRemainingAccess(spec, replacements);
+    const narrowed = withLentLists(view, leaving, withRemainingAccess(spec, replacements));
     // The rollback of a service gives an address the lists that it had there last, whatever they have become since.
     const isGiven = ({ service, address }: Site) =>
       service === current?.spec.name && !heldAddresses(current.spec).includes(address);
