@@ -126,6 +126,7 @@ const FOURTH_FIELDS: FieldPaths = {
   ],
 };
 
+/** Not the marks that a rescue puts on nodes and volumes: it leaves only this manager, whatever the state still says. */
 const FIFTH_FIELDS: FieldPaths = {
   // Not `addresses` and the reports about them, which earlier managers prevent.
   cluster: [
@@ -160,8 +161,6 @@ const FIFTH_FIELDS: FieldPaths = {
     ['status', 'isRelayed'],
     ['reconnectedAtMs'],
     ['knownAddresses'],
-    ['isLeftBehind'],
-    ['areFoldersCompared'],
     ['description', 'unreached'],
     ['description', 'runId'],
     ['description', 'images', 'runsTraefik'],
@@ -191,7 +190,7 @@ const FIFTH_FIELDS: FieldPaths = {
   // Not `admission`, which only exists after `limitedStacks`. Without it, no task of those stacks would start.
   task: [['status', 'container', 'wasNodeFull'], ['unprovenImages']],
   // Not those of replicated volumes, which earlier managers prevent. Without them, a volume would have one copy.
-  volume: [['bindsSlots'], ['keptFor'], ['knownIdentities'], ['doubtUntilMs']],
+  volume: [['bindsSlots'], ['keptFor'], ['doubtUntilMs']],
   secret: [['restoredId'], ['isHeld']],
   config: [['restoredId'], ['isHeld']],
   alert: [['cover']],

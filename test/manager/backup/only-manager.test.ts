@@ -7,8 +7,12 @@ import {
   type OnlyManager,
   preparedForRestore,
 } from '../../../manager/backup/core/only-manager.ts';
+import { newVolume } from '../../../manager/rules/volumes/volume-places.ts';
 import { applyTransaction, stateFromObjects } from '../../../manager/store/core/memory-state.ts';
+import { FOURTH_FORMAT } from '../../../proto/log-format.ts';
 import { refusal } from '../../harness/refusal.ts';
+import { openApi } from '../api/api-store.ts';
+import { cluster, node as plainNode } from '../api/cluster-samples.ts';
 import { sampleObject, sampleTask } from '../store/store-samples.ts';
 
 const SELF: OnlyManager = {
@@ -161,4 +165,18 @@ describe('preparedForRestore', () => {
       }),
     );
   });
+});
+
+it('a rescue in the middle of an upgrade stores what may be newer than its state', async () => {
+  const earlier = { spec: { role: 'manager' }, description: { logFormat: FOURTH_FORMAT } } as const;
+  const volume = {
+    ...newVolume(0, { name: 'data', scope: 'one-node', labels: {} }, 'm1'),
+    identity: 'first',
+  };
+  const { store } = await openApi(cluster(), plainNode('self', earlier), plainNode('m1', earlier));
+  await store.update(() => [{ kind: 'put', object: volume }]);
+  await store.update((view) => changesForOnlyManager(view, SELF));
+  const { isLeftBehind, areFoldersCompared } = store.view().nodes.get('m1') ?? {};
+  const { knownIdentities } = store.view().volumes.get('data') ?? {};
+  assert.deepEqual([isLeftBehind, areFoldersCompared, knownIdentities], [true, false, ['first']]);
 });
