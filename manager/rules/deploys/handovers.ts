@@ -13,14 +13,13 @@ import { claimedAddresses } from '../../../lib/ingress/ingress.ts';
 import { shortList } from '../../../lib/lists.ts';
 import { jobOf } from '../../../lib/schedules/schedule.ts';
 import { awaitedParts } from '../../../lib/services/deploys.ts';
-import { mountsOf } from '../../../lib/services/sidecars.ts';
 import { unpackRecord } from '../../../proto/packed-spec.ts';
 import { countedChanges } from '../../store/core/pending-entry.ts';
 import type { StoreView } from '../../store/store.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
 import { wayToHost } from '../services/ordinary-fields.ts';
 import { canRunBeside } from '../stacks/stack-domains.ts';
-import { fitsInEntry, MAX_SHOWN_SERVICES } from './history.ts';
+import { fitsInEntry, MAX_SHOWN_SERVICES, storageOf } from './history.ts';
 import { undoRule } from './undo.ts';
 
 interface Handover {
@@ -87,12 +86,6 @@ function takersOf(
     return undefined;
   return created.filter(
     (part) => part.result !== 'new' && reserves(part.spec) && jobOf(part.spec) === undefined,
-  );
-}
-
-function storageOf(spec: ServiceSpec | undefined): readonly string[] {
-  return (spec === undefined ? [] : mountsOf(spec.task)).flatMap((mount) =>
-    mount.kind === 'tmpfs' || mount.readOnly || mount.source === '' ? [] : mount.source,
   );
 }
 

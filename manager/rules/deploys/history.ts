@@ -9,6 +9,8 @@ import { awaitedParts, hasChanges, hasEnded, isRemoval, isSameRun } from '../../
 import { exposedPortsOf } from '../../../lib/services/exposed-ports.ts';
 import { imageVolumeWarnings } from '../../../lib/services/hidden-volumes.ts';
 import { REFERENCES } from '../../../lib/services/references.ts';
+import { wantsNoTasks } from '../../../lib/services/service-mode.ts';
+import { mountsOf } from '../../../lib/services/sidecars.ts';
 import { MIGRATION_LABEL, OPENING_STEP } from '../../../lib/text/labels.ts';
 import type {
   DeployReport,
@@ -23,12 +25,13 @@ import { countedChanges, MAX_CHANGES_PER_ENTRY, MAX_ENTRY_BYTES } from '../../st
 import type { StoreView } from '../../store/store.ts';
 import { findService } from '../find.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
+import { decideAbout } from '../rule.ts';
 import { servicesOfStack } from '../stacks/stack-services.ts';
 import { recordedServices } from '../web/past-sites.ts';
 import { namesAfter } from './earlier-state.ts';
 import { historyAround } from './new-deploy.ts';
 import { createStandings, progressOfPart } from './standing.ts';
-import { undoRule } from './undo.ts';
+import { type Undo, undoRule } from './undo.ts';
 
 const MAX_DEPLOYS_OF_STACK = 50;
 const MAX_DEPLOYS_OF_SERVICE = 10;
@@ -273,6 +276,45 @@ function takenOverIds(view: StoreView, deploy: Deploy): ReadonlySet<string> {
   ]);
 }
 
+export function storageOf(spec: ServiceSpec | undefined): readonly string[] {
+  return (spec === undefined ? [] : mountsOf(spec.task)).flatMap((mount) =>
+    mount.kind === 'tmpfs' || mount.readOnly || mount.source === '' ? [] : mount.source,
+  );
+}
+
+/** Throws, with the service as the subject, if one would return to files that a service which stays has got since. */
+function requireFreeStorage(
+  view: StoreView,
+  { last, returnsTo }: Undo,
+  { parts }: Deploy,
+  changes: readonly Change[],
+): void {
+  const usedBy = (spec?: ServiceSpec) =>
+    spec && wantsNoTasks(spec) && !spec.autoscale ? [] : storageOf(spec);
+  const records = historyAround(view, last)
+    .filter(({ number }) => number > returnsTo)
+    .flatMap(recordedServices);
+  const takers = [...servicesOfStack(view, last.stack).values()].flatMap(({ id, spec }) => {
+    const first = records.find(({ name }) => name === spec.name);
+    if (first === undefined || parts.some((part) => part.id === id && part.change !== 'unchanged')) return [];
+    return usedBy(spec).flatMap((source) =>
+      usedBy(first.before).includes(source) ? [] : { source, name: spec.name },
+    );
+  });
+  for (const change of changes) {
+    if (change.kind !== 'put' || change.object.kind !== 'service') continue;
+    const { id, spec } = change.object;
+    const [before, after] = [usedBy(view.services.get(id)?.spec), usedBy(spec)];
+    const taker = takers.find(({ source }) => after.includes(source) && !before.includes(source));
+    if (taker === undefined) continue;
+    decideAbout(spec.name, () => {
+      throw failedPrecondition(
+        `service "${spec.name}" cannot return: ${taker.name} now writes to its files in ${taker.source}`,
+      );
+    });
+  }
+}
+
 export function fitsInEntry(view: StoreView, changes: readonly Change[]): boolean {
   const counted = countedChanges(changes);
   return (
@@ -320,6 +362,7 @@ export function automaticRollback(view: StoreView, context: RuleContext, failed:
   for (;;) {
     try {
       const { changes, result } = undoRule(view, { ...context, author: 'automatic rollback' }, undo);
+      if (failed.scope === 'stack') requireFreeStorage(view, undo, result.deploy, changes);
       if (!fitsInEntry(view, changes)) return staying('the deploy is too large');
       const warnings = [...failed.warnings, ...[...kept, ...result.warnings].slice(0, MAX_SHOWN_SERVICES)];
       return { changes, result: { ...failed, rollbackId: result.deploy.id, warnings } };

@@ -177,4 +177,33 @@ describe('a rollback beside a later deploy of the stack', () => {
     assert.equal(app.service('web').spec.task.container.image, 'web:1');
     assert.deepEqual(app.running(), ['api:1', 'old:1', 'web:1']);
   });
+
+  const writer = (image: string) => ({ image, volumes: ['data:/data'] });
+  const [old, next, volumes] = [writer('old:1'), writer('next:1'), { data: {} }];
+
+  for (const [outcome, first, second, running] of [
+    ['returns no writer beside a successor that stays', {}, { next }, ['next:1', 'web:1']],
+    [
+      'returns no writer beside a later one',
+      { next: { image: 'next:0' } },
+      { next: { image: 'next:0' }, old: { image: 'web:1' } },
+      ['next:1', 'web:1'],
+    ],
+    [
+      'returns a writer that has always shared its files',
+      { next: writer('next:0') },
+      { next, old: { image: 'web:1' } },
+      ['next:1', 'old:1', 'web:1'],
+    ],
+  ] as const) {
+    it(outcome, async () => {
+      const app = openApplication();
+      await app.deploy({ services: { web, old, ...first }, volumes });
+      await app.deployBriefly({ services: { web: slow, ...second }, volumes }, { ...options, prune: true });
+      await app.deploy({ services: { next }, volumes });
+      app.wait();
+      assert.equal(app.service('web').spec.task.container.image, 'web:1');
+      assert.deepEqual(app.running(), running);
+    });
+  }
 });
