@@ -21,6 +21,7 @@ import {
   isOutdated,
   mayBeCopy,
   newestKeptState,
+  readKeptState,
   withCheckedRaftId,
   withConfirmedMachine,
 } from './disk-images.ts';
@@ -216,6 +217,8 @@ export async function activate(
       ownManager: localManagerAddress(state).address,
       localContainers: context.localContainers,
       nodeHandlers: context.nodeHandlers,
+      keptState: async () =>
+        context.active?.hasKeptState === false ? undefined : readKeptState(options.dataRoot),
       clock,
       random,
       log,

@@ -71,7 +71,7 @@ import { describeNode } from './describe-node.ts';
 import { createDescriptionReceipts, type DescriptionReceipts } from './description-receipts.ts';
 import { tcpPortsOf, transferPortOf } from './entry-ports.ts';
 import { followDisk } from './follow-disk.ts';
-import { followMachine } from './follow-machine.ts';
+import { followMachine, type KeptStateReader } from './follow-machine.ts';
 import type { NodeState } from './node-state.ts';
 import { type NodeTransfer, startNodeTransfer } from './node-transfer.ts';
 import { readLoad } from './service-load.ts';
@@ -94,6 +94,7 @@ export interface AgentDependencies extends NodeSeams {
   /** Returns the handlers for requests from managers to this node; null while the daemon is starting. */
   readonly nodeHandlers: () => CalledNodeHandlers | null;
   readonly localContainers: () => readonly StoredContainer[];
+  readonly keptState: KeptStateReader;
   readonly onSession: (message: SessionMessage) => void;
   readonly onSlowDisk: () => void;
   readonly onRejected: (error: SkepError) => void;
@@ -137,7 +138,7 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
   const copies = await openVolumeCopies(dependencies);
   const moves = openVolumeMoves(dependencies);
   const transfer = await openTransfer(dependencies, moves);
-  const machine = await followMachine(clock);
+  const machine = await followMachine(clock, dependencies.keptState);
   const emulators = await findEmulators(clock);
   const networkBroker = createNetworkBrokerClient();
   const secrets = openTaskSecrets(dependencies, transfer);

@@ -1,14 +1,16 @@
 // What a manager does whose disk may be a copy, or older than it was (docs/decisions/0058-disk-images.md).
 
-import { readdir } from 'node:fs/promises';
+import { readdir, readFile } from 'node:fs/promises';
 import { networkInterfaces } from 'node:os';
 import { join } from 'node:path';
 import { DEFAULT_API_PORT } from '../../lib/defaults.ts';
+import type { KeptState } from '../../lib/domain/objects.ts';
 import { hasCode, SkepError } from '../../lib/errors.ts';
 import { splitHostPort } from '../../lib/network/host-port.ts';
 import type { Clock } from '../../lib/seams.ts';
 import { keepsPlace } from '../../manager/dispatcher/core/machines.ts';
 import { FORGOTTEN_ENTRIES } from '../../manager/raft/core/accept.ts';
+import { decodeEnvelope } from '../../manager/raft/keys/envelope.ts';
 import { pause } from '../../platform/system-clock.ts';
 import { findPortState } from '../../platform/try-ports.ts';
 import type { ManagerAddress } from '../../proto/messages.ts';
@@ -17,6 +19,7 @@ import { withManager } from '../identity/ask-managers.ts';
 import { channelCredentials } from '../identity/channel-credentials.ts';
 import type { IdentityHolder } from '../identity/node-identity.ts';
 import { isOnInterface, usableAddresses } from './addresses.ts';
+import { KEY_FILE } from './manager-role.ts';
 import type { MembershipContext } from './membership-context.ts';
 import { type NodeState, saveNodeState } from './node-state.ts';
 
@@ -33,6 +36,16 @@ export async function newestKeptState(dataRoot: string): Promise<string | undefi
   const names = await readdir(outdatedFolder(dataRoot)).catch(() => []);
   const newest = names.sort().at(-1);
   return newest && join(outdatedFolder(dataRoot), newest);
+}
+
+export async function readKeptState(dataRoot: string): Promise<KeptState | undefined> {
+  const folder = outdatedFolder(dataRoot);
+  const names = await readdir(folder).catch(() => []);
+  const isLocked = async (file: string) => decodeEnvelope(file, await readFile(file), null).kind === 'locked';
+  const locks = await Promise.all(
+    names.map((name) => isLocked(join(folder, name, KEY_FILE)).catch(() => false)),
+  );
+  return names.length === 0 ? undefined : { isLocked: locks.every(Boolean) };
 }
 
 export function withConfirmedMachine(state: NodeState): NodeState {

@@ -2,7 +2,7 @@
 
 import { readFile, stat } from 'node:fs/promises';
 import { REBOOT_REQUIRED_PATH } from '../../lib/cluster/reboot-mark.ts';
-import type { ListeningPorts } from '../../lib/domain/objects.ts';
+import type { KeptState, ListeningPorts } from '../../lib/domain/objects.ts';
 import { createListeners } from '../../lib/listeners.ts';
 import { lastingPorts } from '../../lib/network/listening-ports.ts';
 import { isSameData } from '../../lib/same-data.ts';
@@ -22,28 +22,32 @@ export interface MachineFacts {
   readonly listeningPorts: ListeningPorts;
   readonly rebootRequiredSinceMs?: number;
   readonly sharePaths?: { readonly items: readonly string[] };
+  readonly keptState?: KeptState;
 }
 
-async function readMachine(listeningPorts: ListeningPorts): Promise<MachineFacts> {
+export type KeptStateReader = () => Promise<KeptState | undefined>;
+
+async function readMachine(listeningPorts: ListeningPorts, keptState?: KeptState): Promise<MachineFacts> {
   const request = await stat(REBOOT_REQUIRED_PATH).catch(() => undefined);
   const items = sharePathsIn(await readFile('/proc/self/mounts', 'utf8')).slice(0, MAX_SHARES);
   return {
     ...(items.length > 0 && { sharePaths: { items } }),
     hostRoutes: await readHostRoutes(),
     listeningPorts,
+    ...(keptState && { keptState }),
     ...(request && { rebootRequiredSinceMs: Math.floor(request.mtimeMs) }),
   };
 }
 
 /** Resolves once the facts have been read for the first time. */
-export async function followMachine(clock: Clock) {
+export async function followMachine(clock: Clock, keptState?: KeptStateReader) {
   const listeners = createListeners<[]>();
   let sockets = await readListeningSockets();
-  let current = await readMachine(lastingPorts(sockets, sockets));
+  let current = await readMachine(lastingPorts(sockets, sockets), await keptState?.());
   const stop = runPeriodically(clock, CHECK_PERIOD_MS, async () => {
     const previous = sockets;
     sockets = await readListeningSockets();
-    const next = await readMachine(lastingPorts(sockets, previous));
+    const next = await readMachine(lastingPorts(sockets, previous), await keptState?.());
     if (isSameData(next, current)) return;
     current = next;
     listeners.call();

@@ -124,9 +124,11 @@ export function raftFolder(dataRoot: string): string {
   return join(managerFolder(dataRoot), 'raft');
 }
 
+export const KEY_FILE = 'log.key';
+
 /** Returns where a node keeps its certificate and data keys. */
 export function secretsPaths(dataRoot: string): SecretsPaths {
-  return { dataRoot, keyFile: join(managerFolder(dataRoot), 'log.key') };
+  return { dataRoot, keyFile: join(managerFolder(dataRoot), KEY_FILE) };
 }
 
 export function dataKeysOf(secrets: NodeSecrets): DataKeys {

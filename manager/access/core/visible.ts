@@ -108,6 +108,7 @@ function nodeFor(
     symptoms: _symptoms,
     listeningPorts: _listeningPorts,
     unreached: _unreached,
+    keptState: _keptState,
     webProblems,
     fullDisk,
     ...rest

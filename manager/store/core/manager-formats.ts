@@ -156,6 +156,7 @@ const FIFTH_FIELDS: FieldPaths = {
     ['description', 'listeningPorts'],
     ['description', 'mirrorSupport'],
     ['description', 'sharePaths'],
+    ['description', 'keptState'],
     ['description', 'publicAddress'],
     ['description', 'fullDisk', 'largestVolume'],
     ['status', 'isRelayed'],

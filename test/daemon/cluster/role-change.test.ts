@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import { mkdir, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, it, type TestContext } from 'node:test';
-import { outdatedFolder } from '../../../daemon/cluster/disk-images.ts';
+import { outdatedFolder, readKeptState } from '../../../daemon/cluster/disk-images.ts';
 import { raftFolder, secretsPaths } from '../../../daemon/cluster/manager-role.ts';
 import type { MembershipContext } from '../../../daemon/cluster/membership-context.ts';
 import { checkRole } from '../../../daemon/cluster/role-change.ts';
@@ -13,6 +13,7 @@ import { newNodeSecrets, openNodeSecrets } from '../../../daemon/identity/node-s
 import type { NodeRole } from '../../../lib/domain/objects.ts';
 import { DAY_MS } from '../../../lib/text/units.ts';
 import { createRootAuthority } from '../../../manager/ca/root-authority.ts';
+import { createManagerKeys } from '../../../manager/raft/keys/manager-keys.ts';
 import { createSerialQueue } from '../../../platform/slots.ts';
 import { systemRandom } from '../../../platform/system-clock.ts';
 import { makeFolder } from '../../harness/folder.ts';
@@ -75,4 +76,13 @@ describe('a demoted node whose manager does not run', () => {
     assert.equal((await openNodeSecrets(paths, true, null))?.kind, 'locked');
     assert.equal((await openNodeSecrets(paths, true, UNLOCK_KEY))?.kind, 'open');
   });
+});
+
+it('a node reports whether all states that it has set aside are locked', async (test) => {
+  const dataRoot = makeFolder(test);
+  assert.equal(await readKeptState(dataRoot), undefined);
+  for (const [name, key] of Object.entries({ second: UNLOCK_KEY, first: null })) {
+    await createManagerKeys(join(outdatedFolder(dataRoot), name, 'log.key'), key);
+    assert.deepEqual(await readKeptState(dataRoot), { isLocked: key !== null });
+  }
 });

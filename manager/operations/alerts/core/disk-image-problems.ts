@@ -51,6 +51,30 @@ function outdatedConditions({ cluster, nodes }: StoreView): readonly Condition[]
   ];
 }
 
+/** A worker never learns the unlock key, so it cannot lock what it has set aside. */
+function keptStateConditions({ cluster, nodes }: StoreView): readonly Condition[] {
+  if (cluster?.spec.autolockManagers !== true) return [];
+  return [...nodes.values()].flatMap((node): Condition | [] => {
+    const kept = node.description?.keptState;
+    if (kept === undefined) return [];
+    return {
+      key: `kept-state/${node.id}`,
+      object: `node/${nodeName(node)}`,
+      stack: '',
+      kind: 'state-exposed',
+      severity: kept.isLocked ? 'hint' : 'warning',
+      summary: `node ${nodeName(node)} has keys and secrets of the swarm that ${kept.isLocked ? 'a new unlock key' : 'autolock'} does not protect`,
+      cause: 'it has set aside the state that it had as a manager',
+      help: `if the swarm lacks nothing, on ${nodeName(node)}: rm -r /var/lib/skep/manager.outdated (or below its --data-root)`,
+      sinceMs: node.updatedAtMs,
+    };
+  });
+}
+
 export function diskImageConditions(view: StoreView): readonly Condition[] {
-  return [...[...view.nodes.values()].flatMap(copyConditions), ...outdatedConditions(view)];
+  return [
+    ...[...view.nodes.values()].flatMap(copyConditions),
+    ...outdatedConditions(view),
+    ...keptStateConditions(view),
+  ];
 }

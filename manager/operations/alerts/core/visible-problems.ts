@@ -10,7 +10,7 @@ import type { StoreView } from '../../../store/store.ts';
 type Kinds = readonly Problem['kind'][];
 
 /** Problems of objects that only admins can list. Their causes may name accounts, storages and repositories. */
-const OF_ADMINS: Kinds = ['access-expires', 'channel-failed', 'no-backup'];
+const OF_ADMINS: Kinds = ['access-expires', 'channel-failed', 'no-backup', 'state-exposed'];
 const CAUSE_FOR_ADMINS: Kinds = ['backup-failed', 'verify-failed', 'restore-failed'];
 const OF_NODES: Kinds = [
   'node-lost',

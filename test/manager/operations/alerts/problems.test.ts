@@ -94,6 +94,8 @@ const oomKilled = (id: string) =>
     status: { state: 'FAILED', timestampMs: 0, message: '', container: { containerId: id, oomKilled: true } },
   });
 
+const formerManager = node('w2', { description: { keptState: { isLocked: false } } });
+
 /** The objects, the kinds of their problems, and when these appear. */
 const CASES: Readonly<Record<string, readonly [readonly StoreObject[], string, number?]>> = {
   'a healthy service': [web({}), ''],
@@ -112,6 +114,11 @@ const CASES: Readonly<Record<string, readonly [readonly StoreObject[], string, n
     [{ ...node('w2'), updatedAtMs: NOW_MS, spec: withRebootMark(node('w2').spec, true) }],
     'reboot-unfinished',
     30 * MINUTE_MS,
+  ],
+  'an open state of a former manager': [[formerManager], ''],
+  'such a state with autolock': [
+    [formerManager, cluster({ spec: { ...cluster().spec, autolockManagers: true } })],
+    'state-exposed',
   ],
   'a full disk': [[node('w2', { description: { fullDisk: { percent: 80, sinceMs: NOW_MS } } })], 'disk-full'],
   'a volume of a removed node': [[sample<Volume>('volume', { nodeId: 'gone' })], 'volume-lost'],
