@@ -29,6 +29,9 @@ import type { StoreView } from '../../store/store.ts';
 import { isShared } from '../owners/places.ts';
 
 const SYSTEM_PATH = /^\/(dev|etc|proc|run|sys|var\/run)(\/|$)/;
+/** Files that programs only read, and that stack files often mount without `:ro`. */
+const SETTINGS_PATH =
+  /^\/docker-entrypoint|(\/Caddyfile|\/conf\.d|\.(conf|cnf|cfg|ini|toml|ya?ml|env|sh|pem|crt|key))$/;
 
 interface Writer {
   readonly serviceId: string;
@@ -252,7 +255,7 @@ export function requireNoWriterElsewhere(view: StoreView, service: Service, isNe
   const old = joinedWriter(view, service, others, (one, next) => {
     // Built images have no name that tells their program.
     const isSame = imageNameOf(one) === '' ? isCopy(one, next) : isSameProgram(one, next);
-    if (!isSame || !mayMeet(view, one, next)) return false;
+    if (!isSame || SETTINGS_PATH.test(next.target) || !mayMeet(view, one, next)) return false;
     if (allowsSharing(view, one, next) || allowsSharing(view, next, one)) return false;
     const answers = [one, next].flatMap((writer) =>
       reportedImages(view, writer).map((image) => isDataOf(image, writer)),

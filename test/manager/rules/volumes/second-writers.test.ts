@@ -176,6 +176,17 @@ describe('a file that is deployed under a second name', () => {
     });
   }
 
+  for (const declared of [undefined, [], ['/data', '/docker-entrypoint-initdb.d']]) {
+    it(`is accepted with the same settings if its image declares ${JSON.stringify(declared)}`, async () => {
+      const app = openApplication();
+      const fileIn = (folder: string) =>
+        fileOf({ db: { ...DB, volumes: [`${folder}:/data`, ...SETTINGS.volumes] } });
+      await app.deploy(fileIn('/srv/old'), { name: 'old' });
+      if (declared !== undefined) declareData(app, declared, 5432);
+      await app.deploy(fileIn('/srv/new'));
+    });
+  }
+
   const BOUND = { ...DB, volumes: ['/srv/db:/data'] };
   for (const [what, both, changes, declared] of [
     ['other constraints for the same node', {}, on('n1'), '/data'],
