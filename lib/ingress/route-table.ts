@@ -234,7 +234,7 @@ let last:
     }
   | undefined;
 
-export function isSameService(left: WebService, right: WebService | undefined): boolean {
+function isSameService(left: WebService, right: WebService | undefined): boolean {
   return (
     left.id === right?.id &&
     left.spec === right.spec &&

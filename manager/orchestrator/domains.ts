@@ -13,7 +13,7 @@ import {
   withoutMove,
 } from '../../lib/ingress/domain-moves.ts';
 import { listRoutes } from '../../lib/ingress/route-list.ts';
-import { createNameFinder, isSameService } from '../../lib/ingress/route-table.ts';
+import { createNameFinder } from '../../lib/ingress/route-table.ts';
 import { isSameData } from '../../lib/same-data.ts';
 import { hasEnded } from '../../lib/services/deploys.ts';
 import { exposedPortsOf } from '../../lib/services/exposed-ports.ts';
@@ -232,6 +232,24 @@ function withUnservedSince(service: Service, isUnserved: boolean, nowMs: number)
   return isUnserved ? { ...service, unservedSinceMs: nowMs } : served;
 }
 
+/** Leaves out what changes often and has no effect on routes, such as the number of replicas. */
+function webFactsOf(service: Service | undefined): unknown {
+  if (service === undefined) return undefined;
+  const { id, createdAtMs, prunedUntilMs, leavesAtMs, boundNames, lendsTo, unservedSinceMs } = service;
+  const { mode: _, task, ...spec } = service.spec;
+  return [
+    id,
+    createdAtMs,
+    prunedUntilMs,
+    leavesAtMs,
+    boundNames,
+    lendsTo,
+    unservedSinceMs,
+    spec,
+    task.networks,
+  ];
+}
+
 /** A cache of the last state in which {@link decideWebNames} had nothing to do. */
 let settled: { readonly services: readonly Service[]; readonly others: unknown } | undefined;
 
@@ -241,12 +259,13 @@ export const decideWebNames: Decide = (view, { nowMs }) => {
   if (services.length === 0 || !managersHave(view, 'boundNames') || areObjectsArriving(view))
     return toDecision(pass);
   const deployers = deployersOf(view);
-  const others = [settings, deployers, services.map(({ unservedSinceMs }) => unservedSinceMs)];
-  if (
-    isSameData(others, settled?.others) &&
-    services.every((one, at) => isSameService(one, settled?.services[at]))
-  )
+  const others = [settings, deployers, services.length];
+  const isSettled = (one: Service, at: number) =>
+    one === settled?.services[at] || isSameData(webFactsOf(one), webFactsOf(settled?.services[at]));
+  if (isSameData(others, settled?.others) && services.every(isSettled)) {
+    settled = { services: [...services], others };
     return toDecision(pass);
+  }
   const changesAny = (change: (service: Service) => Service): boolean => {
     for (const service of services) {
       const changed = isFull(pass) ? service : change(service);
