@@ -94,7 +94,7 @@ function portOf({ spec }: WebService, { port, protocol }: URL): number {
 function loginAtDomain(
   services: readonly WebService[],
   { hostname, pathname }: URL,
-): LoginService | undefined {
+): { readonly login: LoginService; readonly path: string } | undefined {
   const candidates = services.flatMap((service) =>
     (ingressOf(service.spec)?.routes ?? [])
       .filter(({ host, path }) => host === hostname && `${pathname}/`.startsWith(`${path}/`))
@@ -110,7 +110,7 @@ function loginAtDomain(
   );
   if (best === undefined) return undefined;
   const protocol = best.route.settings?.protocol ?? ingressOf(best.service.spec)?.protocol ?? 'http';
-  return loginAt(best.service, { port: best.route.port, protocol });
+  return { login: loginAt(best.service, { port: best.route.port, protocol }), path: best.route.path };
 }
 
 /** Returns the name in a login, and the function that finds its service for a writer. Both throw INVALID_ARGUMENT. */
@@ -131,7 +131,8 @@ export function loginFinder(services: readonly WebService[], address: string) {
   const protocol = url.protocol === 'https:' ? 'https' : 'http';
   const find = (writer: WebService | undefined) => {
     const [named, ...others] = servicesNamed(candidates, name, writer);
-    const found = named === undefined ? atDomain : loginAt(named, { port: portOf(named, url), protocol });
+    const found =
+      named === undefined ? atDomain?.login : loginAt(named, { port: portOf(named, url), protocol });
     if (found !== undefined && others.length === 0)
       return { named, login: { ...found, host: url.host, path: `${url.pathname}${url.search}` } };
     throw invalidArgument(
@@ -141,5 +142,11 @@ export function loginFinder(services: readonly WebService[], address: string) {
     );
   };
   const possible = [...new Set([...candidates, ...holders])];
-  return { name, find, possible, isKnown: candidates.length > 0 || atDomain !== undefined };
+  return {
+    name,
+    find,
+    possible,
+    heldPath: atDomain?.path,
+    isKnown: candidates.length > 0 || atDomain !== undefined,
+  };
 }

@@ -219,14 +219,19 @@ function createScopes(services: readonly WebService[], ofSwarm: (name: string) =
     return hashes.get(options);
   };
   const scopeOf = (...stacks: readonly string[]) => scopes(stacks.join('\n'));
-  return { all, ofSwarm, writerOf, guardsOf, scopeOf };
+  const prunedNames = remembering((stack) =>
+    (members.get(stack) ?? []).flatMap((one) =>
+      one.prunedUntilMs === undefined ? [] : (one.boundNames?.items ?? []),
+    ),
+  );
+  return { all, ofSwarm, writerOf, guardsOf, scopeOf, prunedNames };
 }
 
 type Scopes = ReturnType<typeof createScopes>;
 
 /** Returns among which services `text`, a name or the address of a login, is looked up for the routes of `user`. */
 function placeOf(
-  { all, ofSwarm, writerOf, scopeOf }: Scopes,
+  { all, ofSwarm, writerOf, scopeOf, prunedNames }: Scopes,
   user: WebService,
   [kind, text]: readonly ['middleware' | 'service' | 'login', string],
   definition: Options | undefined,
@@ -242,12 +247,15 @@ function placeOf(
   const lenders = isOwn ? [] : bound?.lenders;
   const whole = lenders === undefined ? all : scopeOf(stack, ...lenders);
   const possible = kind === 'login' ? whole.logins(text).possible : whole.possible(`${kind}s`, name);
-  const { sources } = bound ?? (kind === 'login' ? boundAs({ ...key, kind: 'domain' }) : undefined) ?? {};
+  // A renamed site trusts what it did under its old name.
+  const knownAs = (one: Name) => boundAs(one) ?? findName(prunedNames(stackKeyOf(user)), one);
+  const { sources } =
+    knownAs(key) ?? (kind === 'login' ? knownAs({ ...key, kind: 'domain' }) : undefined) ?? {};
   const trusted = possible.filter(
     (one) => isTrusted(one, writer, sources) || (kind === 'login' && one.spec.name.toLowerCase() === name),
   );
   const hidesSome = trusted.length < possible.length;
-  return { writer, key, bound, hidesSome, scope: hidesSome ? createScope(trusted, ofSwarm) : whole };
+  return { writer, key, bound, hidesSome, whole, scope: hidesSome ? createScope(trusted, ofSwarm) : whole };
 }
 
 function contextOf(
@@ -295,11 +303,18 @@ function contextOf(
       return found;
     },
     loginAt: (address, definition) => {
-      const { writer, key, bound, scope, hidesSome } = placeOf(scopes, user, ['login', address], definition);
-      const { find, isKnown, possible } = scope.logins(address);
+      const { writer, key, bound, scope, whole, hidesSome } = placeOf(
+        scopes,
+        user,
+        ['login', address],
+        definition,
+      );
+      const { find, isKnown, possible, heldPath } = scope.logins(address);
       if (bound !== undefined && !isKnown) throw lostName(bound);
       if (hidesSome && !isKnown) throw ofDeployer(key);
       const { login, named } = find(writer);
+      // The service with the rest of the domain is no login, and may answer everybody with 200.
+      if (named === undefined && heldPath !== whole.logins(address).heldPath) throw ofDeployer(key);
       const found = foundIn(
         key,
         possible.filter(({ id }) => id === login.serviceId),

@@ -147,12 +147,13 @@ function requireRoomForSites(added: readonly Change[]): void {
 export function withBoundNames(view: StoreView, changes: readonly Change[]): readonly Change[] {
   if (!changes.some((change) => mayChangeNames(view, change)) || !managersHave(view, 'boundNames'))
     return changes;
+  // What a restored site names may come in a later batch. The leader binds it when all have arrived.
+  if (areObjectsArriving(view)) return changes;
   const [stored, settings] = [view.servicesBy.onWeb(), view.cluster?.spec.ingress];
   const findBefore = createNameFinder(stored, settings);
   const earlier = new Map(stored.map((one) => [one.id, findBefore(one)]));
   const written = new Set(changes.flatMap((change) => writtenService(change) ?? []));
-  // The sites in the backup of an earlier release have to find their names first.
-  const deployers = areObjectsArriving(view) ? [] : deployersOf(view);
+  const deployers = deployersOf(view);
   const services = new Map(
     [...webServicesAfter(view, changes).values()]
       .filter(({ spec }) => isWebService(spec))

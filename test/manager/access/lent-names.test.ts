@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { findProblems } from '../../../manager/operations/alerts/core/problems.ts';
+import { withBoundNames } from '../../../manager/rules/web/bound-names.ts';
 import { guarded, labelled, openSwarm, PORT, site } from './sites-of-stacks.ts';
 
 const allowing = (range: string) => `middlewares.m.ipallowlist.sourcerange=${range}`;
@@ -50,7 +51,33 @@ describe('a login of the swarm', () => {
   }
 });
 
+describe('a login at the path of a deployer', () => {
+  it('is not asked at the service with the rest of the domain', async () => {
+    const { admin, deploy, routeOf } = await openSwarm('admin');
+    await admin(GRANT);
+    await deploy('home', { pages: { 'x-ingress': ['home.test'] } });
+    await deploy('two', { auth: { 'x-ingress': ['home.test/auth'] } });
+    await deploy('one', { site: guarded('one', 'middlewares.m.forwardauth.address=http://home.test/auth') });
+    assert.match(routeOf('one').refusal ?? '', /deployer/);
+  });
+});
+
 describe('the middleware of a deployer', () => {
+  for (const hasCopy of [false, true]) {
+    it(`stays for a renamed site${hasCopy ? ' if the swarm has a wider one' : ''}`, async () => {
+      const { admin, deploy, routeOf, settle, succeed } = await openSwarm('admin');
+      await deploy('two', OFFICE);
+      await deploy('one', { site: guarded('one') });
+      await succeed();
+      if (hasCopy) await admin('ingress middleware add m ipallowlist.sourcerange=10.0.0.0/8');
+      await admin(GRANT);
+      await settle();
+      await deploy('one', { renamed: guarded('one') });
+      await succeed();
+      assert.deepEqual(routeOf('one').steps.at(-1)?.allow?.blocks, ['10.1.0.0/16']);
+    });
+  }
+
   it('neither guards nor closes a new site of another stack', async () => {
     const { admin, skep, deploy, routeOf } = await openSwarm('deployer');
     await admin(GRANT);
@@ -124,6 +151,19 @@ describe("the swarm's copy of a guard", () => {
       assert.deepEqual(routeOf('one'), route);
     });
   }
+});
+
+describe('a site in the backup of an earlier release', () => {
+  it("is not bound to the swarm's copy before its own middleware has arrived", async () => {
+    const { store, admin, deploy } = await openSwarm('admin');
+    await admin('ingress middleware add m ipallowlist.sourcerange=10.0.0.0/8');
+    await deploy('one', { site: guarded('one') });
+    const { boundNames: _, ...object } = store.view().servicesBy.named('one_site')[0] ?? assert.fail();
+    await admin('service rm one_site');
+    const cluster = { ...store.view().cluster, recovery: { restore: { phase: 'objects' } } };
+    const changes = [{ kind: 'put', object }] as const;
+    assert.ok(withBoundNames({ ...store.view(), cluster: cluster as never }, changes) === changes);
+  });
 });
 
 describe('many names', () => {
