@@ -40,7 +40,9 @@ apply --remove skep
 list_files removed
 mkdir -p "$root/var/lib/skep/volumes/up/data" "$root/srv/up/kept"
 mount --bind "$root/srv/up" "$root/var/lib/skep/volumes/up/data"
+mount -t proc proc "$root/proc"
 apply --purge skep
+umount "$root/proc"
 rmdir "$root/var/lib/skep/volumes/up/data"
 list_files purged
 [ ! -e "$root/etc/needrestart/conf.d/50-skep.conf" ]
