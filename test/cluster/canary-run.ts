@@ -5,7 +5,7 @@ import { Agent, get } from 'node:http';
 import { join } from 'node:path';
 import { after, afterEach, before, describe, it } from 'node:test';
 import type { Service } from '../../lib/domain/objects.ts';
-import { killDaemon } from '../../playground/playground.ts';
+import { killDaemon, killHost, startHost } from '../../playground/playground.ts';
 import {
   awaitUp,
   bringUp,
@@ -173,5 +173,24 @@ describe('a canary update under load', { skip }, () => {
     const { versions, failures } = await load.stop();
     assert.deepEqual([versions[1]?.errors, versions[3]?.errors, failures], [0, 0, []]);
     console.log(JSON.stringify(versions));
+  });
+
+  it('is not needed to stop a version with only errors, although no daemon runs in its monitor time', async () => {
+    const flags =
+      '--canary none --update-parallelism 0 --update-monitor 10s --update-failure-action rollback';
+    const env = ['--env-add', 'VERSION=4', '--env-add', 'FAILS_EVERY=1'];
+    const load = startRequests(cluster);
+    stopLoad = load.stop;
+    await requireSkep(cluster, 'h1', 'service', 'update', '--detach', ...flags.split(' '), ...env, 'shop');
+    await eventually('the new version answers', async () => (load.versions[4] ? '' : 'not yet'));
+    await pause(2_000);
+    await Promise.all(cluster.hosts.map((host) => killHost(cluster.name, host)));
+    await pause(10_000);
+    await Promise.all(cluster.hosts.map((host) => startHost(cluster.name, host)));
+    const stateOf = async () => (await serviceOf(cluster, 'shop')).updateStatus?.state ?? '';
+    await eventually('the update ends', async () =>
+      (await stateOf()).endsWith('completed') ? '' : stateOf(),
+    );
+    assert.equal(await stateOf(), 'rollback_completed');
   });
 });
