@@ -7,7 +7,7 @@ import { after, before, describe, it } from 'node:test';
 
 import { projectRoot } from '../../platform/project.ts';
 import { LOG_FORMAT } from '../../proto/log-format.ts';
-import { buildRelease, SECOND_RELEASE, THIRD_RELEASE } from '../cluster/upgrade/release.ts';
+import { buildRelease, FOURTH_RELEASE, SECOND_RELEASE } from '../cluster/upgrade/release.ts';
 import { closeInAnyCase } from '../harness/ended-early.ts';
 import { eventually } from '../harness/eventually.ts';
 import { createInstallation, type Installation, skip } from './installation.ts';
@@ -23,12 +23,12 @@ const GO_BACK = 'apt-get install --yes --allow-downgrades -o Dpkg::Options::=--f
 const STATE = `dpkg-query --show --showformat='\${db:Status-Status} ' skep; tail -n 1 /etc/skep/skepd.conf`;
 const CONTAINERS = 'pgrep --exact httpd';
 const SECOND_FORMAT = 6;
-const THIRD_FORMAT = 7;
+const FOURTH_FORMAT = 8;
 const TIMEOUT_MS = 60_000;
 
 /** Builds the Debian package of a release in a copy of its build. $0 is this checkout, $1 the build, $2 the package. */
 const PACK_RELEASE = `cp -a "$1" release; cd release; rm -r node_modules; cp -a "$0/node_modules" .
-  cp -a "$0/build/package" build/; sh scripts/prepare.sh; sh packaging/native.sh amd64
+  cp -a "$0/build/package" build/; [ -d dist/packaging ] || rm dist/.built; sh scripts/prepare.sh; sh packaging/native.sh amd64
   sh packaging/assemble.sh --uncompressed "$(npm pack --silent --ignore-scripts | tail -n 1)" . amd64
   mv skep_*_amd64.deb "$2.$$"; mv "$2.$$" "$2"; cd ..; rm -r release`;
 
@@ -79,7 +79,7 @@ describe('skep machine upgrade, with edited settings and the defaults of dpkg', 
       await Promise.all(booted.map((each) => each.close()));
       await installation.remove();
     });
-    for (const commit of [SECOND_RELEASE, THIRD_RELEASE]) {
+    for (const commit of [SECOND_RELEASE, FOURTH_RELEASE]) {
       const { root } = await buildRelease(commit);
       const cached = `${root}.deb`;
       if (!existsSync(cached)) await run('sh', '-ec', PACK_RELEASE, projectRoot(), root, cached);
@@ -94,7 +94,10 @@ describe('skep machine upgrade, with edited settings and the defaults of dpkg', 
     for (const name of NAMES) await run('sh', '-c', 'ln *.deb web.tar "$0"', join('servers', name, 'files'));
     await onAll(DEFAULT_DPKG);
     const servers = NAMES.map(targetOf).join(' ');
-    await skep(`cluster up --package ${join(folder, `${THIRD_RELEASE}.deb`)} ${servers}`, earlierSkep);
+    await skep(
+      `cluster up --encrypt=false --package ${join(folder, `${FOURTH_RELEASE}.deb`)} ${servers}`,
+      earlierSkep,
+    );
     await onAll(`echo '${SETTING}' >> /etc/skep/skepd.conf; skep image import /mnt/web.tar web`);
     await skep('service create --quiet --name web --replicas 4 web httpd -f -p 80', earlierSkep);
     containers = await onAll(CONTAINERS);
@@ -105,7 +108,7 @@ describe('skep machine upgrade, with edited settings and the defaults of dpkg', 
     await skep(`machine upgrade ${targetOf('d')} ${targetOf('c')}`);
     for (const name of ['d', 'c']) {
       await requireFormat(name, LOG_FORMAT);
-      await goBack(name, THIRD_RELEASE, THIRD_FORMAT);
+      await goBack(name, FOURTH_RELEASE, FOURTH_FORMAT);
     }
   });
 
@@ -130,7 +133,7 @@ describe('skep machine upgrade, with edited settings and the defaults of dpkg', 
   });
 
   it('lets a worker go back afterwards, and upgrades it over a skepd.conf that differs in the package', async () => {
-    await goBack('d', THIRD_RELEASE, THIRD_FORMAT);
+    await goBack('d', FOURTH_RELEASE, FOURTH_FORMAT);
     await skep('machine upgrade');
     await goBack('d', SECOND_RELEASE, SECOND_FORMAT);
     await skep('machine upgrade');
@@ -138,7 +141,7 @@ describe('skep machine upgrade, with edited settings and the defaults of dpkg', 
   });
 
   it('leaves a snapshot with which the managers can go back', async () => {
-    await onAll(`skep swarm leave --force; ${GO_BACK} /mnt/${THIRD_RELEASE}.deb`);
+    await onAll(`skep swarm leave --force; ${GO_BACK} /mnt/${FOURTH_RELEASE}.deb`);
     await on('a', 'skep swarm snapshot restore --advertise-addr 198.51.100.1 /mnt/snapshot');
     await skep('cluster up', earlierSkep);
     const isServed = async () => (await attempt('service ls --format {{.Replicas}}')).text === '4/4\n';
