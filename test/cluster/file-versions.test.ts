@@ -100,6 +100,11 @@ describe('a new version of a secret', { skip }, () => {
     );
     assert.match(await manage('service', 'history', 'picky'), /secret key, version 2/);
 
+    // A rollback only returns to a version whose update has completed.
+    await eventually('the end of the update', async () => {
+      const { updateStatus } = await serviceOf(cluster, 'picky');
+      return updateStatus?.state === 'completed' ? '' : `${updateStatus?.message}`;
+    });
     await update('bad');
     await eventually('the rollback', async () => {
       const { updateStatus } = await serviceOf(cluster, 'picky');
