@@ -231,16 +231,19 @@ export function missingReports(
   scope: ServicePass,
   progress: readonly SlotProgress[],
   doneAtMs: number,
-): string | undefined {
+): { readonly kind: 'wait' | 'failure'; readonly reason: string } | undefined {
   const { view, service } = scope;
   const attempts = progress.flatMap(({ slot }) => attemptsInSlot(service, slot));
   const isSeen = (task: Task) =>
     endedByItself(task) || (isRunning(task) && view.nodes.get(task.nodeId)?.status.state === 'ready');
-  const deadlineAtMs = doneAtMs + (service.spec.update.deadlineMs || DEFAULT_UPDATE_DEADLINE_MS);
-  if (attempts.length > 0 && !attempts.some(isSeen) && waitsUntil(scope, deadlineAtMs))
-    return 'no new task runs on a node that can be reached';
-  return isCatchingUp(scope, service.updateStatus?.startedAtMs ?? 0, doneAtMs)
-    ? 'watching it for longer, because a node was lost or the leader has changed'
+  const isInterrupted = isCatchingUp(scope, service.updateStatus?.startedAtMs ?? 0, doneAtMs);
+  if (attempts.length > 0 && !attempts.some(isSeen)) {
+    const { deadlineMs = DEFAULT_UPDATE_DEADLINE_MS } = service.spec.update;
+    const isWaiting = isInterrupted || deadlineMs === 0 || waitsUntil(scope, doneAtMs + deadlineMs);
+    return { kind: isWaiting ? 'wait' : 'failure', reason: 'no new task runs on a node that can be reached' };
+  }
+  return isInterrupted
+    ? { kind: 'wait', reason: 'watching it for longer, because a node was lost or the leader has changed' }
     : undefined;
 }
 

@@ -368,7 +368,8 @@ function finish(scope: ServicePass, progress: readonly SlotProgress[], isOutdate
   const isMonitored = kind === 'update' && settled.length > 0 && monitorTimeMs > 0;
   const missing = isMonitored ? missingReports(scope, progress, doneAtMs) : undefined;
   if (missing !== undefined) {
-    showProgress(pass, service, missing);
+    if (missing.kind === 'failure') applyFailureAction(scope, missing.reason);
+    else showProgress(pass, service, missing.reason);
     return;
   }
   if (needsMoreRequests(scope, isOutdated, doneAtMs)) {

@@ -72,9 +72,10 @@ describe('an update whose monitor time', () => {
     assert.deepEqual([stateAt(5, { nodes }), stateAt(20, { nodes })], ['updating', 'completed']);
   });
 
-  it('passed on a silent node waits until its deadline', () => {
+  it('passed on a silent node fails at its deadline', () => {
     const nodes = [silent('n1', 3), node('n2')];
-    assert.deepEqual([stateAt(100, { nodes }), stateAt(700, { nodes })], ['updating', 'completed']);
+    assert.deepEqual([stateAt(100, { nodes }), stateAt(700, { nodes })], ['updating', 'paused']);
+    assert.equal(stateAt(700, { nodes, leadingSince: 699 }), 'updating');
   });
 
   it('passed on a lost node judges the replacement', () => {
