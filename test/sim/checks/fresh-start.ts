@@ -23,6 +23,8 @@ export function createFreshStart(): FreshStart {
   /** Whether a new leader works after the power failure. It first sets the state of all nodes to unknown. */
   let hasLeader = true;
   const forgotten = new Set<string>();
+  /** Services that have other dependencies by now. A rollback does not call back the tasks that these have released. */
+  const changed = new Set<string>();
   return {
     noteLeaving({ tasks }, nodeId) {
       for (const task of tasks.values()) if (task.nodeId === nodeId) forgotten.add(task.id);
@@ -31,6 +33,7 @@ export function createFreshStart(): FreshStart {
       before.clear();
       begun.clear();
       released.clear();
+      changed.clear();
       hasLeader = false;
       for (const { id, serviceId, status } of tasks.values())
         if (forgotten.has(id) && status.state === 'RUNNING') begun.add(serviceId);
@@ -39,7 +42,12 @@ export function createFreshStart(): FreshStart {
     },
     noteWritten(object) {
       if (object.kind === 'node' && object.status.state === 'unknown') hasLeader = true;
-      if (!hasLeader && object.kind === 'task' && object.desiredState === 'RUNNING') released.add(object.id);
+      if (object.kind === 'service') {
+        if (before.get(object.id) === dependenciesOf(object)) changed.delete(object.id);
+        else changed.add(object.id);
+      }
+      if (object.kind !== 'task' || object.desiredState !== 'RUNNING') return;
+      if (!hasLeader || changed.has(object.serviceId)) released.add(object.id);
     },
     noteStarted({ services, tasks }, taskId) {
       const service = services.get(tasks.get(taskId)?.serviceId ?? '');
