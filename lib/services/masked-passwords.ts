@@ -41,13 +41,30 @@ export function withoutPasswords(value: unknown, hidesHashes = false): unknown {
   );
 }
 
+/** Bound names have a hash of the passwords of other stacks, against which guesses could be checked. */
+function withoutBoundNames(value: unknown): unknown {
+  if (Array.isArray(value)) return value.map(withoutBoundNames);
+  if (!isPlainObject(value)) return value;
+  return Object.fromEntries(
+    Object.entries(value)
+      .filter(([name, inner]) => name !== 'boundNames' || !isPlainObject(inner))
+      .map(([name, inner]) => [name, withoutBoundNames(inner)]),
+  );
+}
+
 /** Reports whether a response has a mount with options, which may contain a password. */
-export function hasVolumeOptions(value: unknown): boolean {
+function hasVolumeOptions(value: unknown): boolean {
   if (Array.isArray(value)) return value.some(hasVolumeOptions);
   if (!isPlainObject(value)) return false;
   return (
     (value.kind === 'volume' && value.driver !== undefined) || Object.values(value).some(hasVolumeOptions)
   );
+}
+
+/** Returns a response for a viewer or deployer. The passwords of volumes belong to the operator who wrote them. */
+export function maskResponse(response: unknown, isViewer: boolean): unknown {
+  const shown = withoutBoundNames(response);
+  return isViewer || hasVolumeOptions(shown) ? withoutPasswords(shown, isViewer) : shown;
 }
 
 function restoreMounts(container: ContainerSpec, currentMounts: readonly Mount[] = []): ContainerSpec {

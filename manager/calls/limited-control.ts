@@ -19,7 +19,7 @@ import {
 } from '../../lib/images/image-reference.ts';
 import { fileIdOf } from '../../lib/services/file-versions.ts';
 import { hasHiddenPasswords } from '../../lib/services/hidden-passwords.ts';
-import { hasVolumeOptions, withoutPasswords, withPasswords } from '../../lib/services/masked-passwords.ts';
+import { maskResponse, withPasswords } from '../../lib/services/masked-passwords.ts';
 import { containerNamed, containerNamesOf } from '../../lib/services/sidecars.ts';
 import { stackOf } from '../../lib/text/labels.ts';
 import { isSameName } from '../../lib/text/same-name.ts';
@@ -472,13 +472,8 @@ export function limitedControl(limited: LimitedCall): Partial<Control> {
 
 type AnyHandler = (request: unknown, call: Call) => unknown;
 
-/** The passwords of volumes belong to the operator who wrote them. */
 export async function masked<Response>(caller: Caller, answer: Response): Promise<Awaited<Response>> {
-  const response = await answer;
-  const isViewer = !hasPermission(caller, 'deploy');
-  return isViewer || hasVolumeOptions(response)
-    ? (withoutPasswords(response, isViewer) as Awaited<Response>)
-    : response;
+  return maskResponse(await answer, !hasPermission(caller, 'deploy')) as Awaited<Response>;
 }
 
 export function answerLimited(

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { findProblems } from '../../../manager/operations/alerts/core/problems.ts';
 import { withBoundNames } from '../../../manager/rules/web/bound-names.ts';
+import { callBy, tokenCaller } from '../../samples/call.ts';
 import { guarded, labelled, openSwarm, PORT, site } from './sites-of-stacks.ts';
 
 const allowing = (range: string) => `middlewares.m.ipallowlist.sourcerange=${range}`;
@@ -223,4 +224,17 @@ describe('a site with the middleware of another stack', () => {
     await settle(6_000);
     assert.equal(sinceMs(), 5_000);
   });
+});
+
+it('those who see a site get no hash of the passwords that it borrows', async () => {
+  const { control, store, deploy } = await openSwarm('admin');
+  const users = 'middlewares.m.basicauth.users=ann:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=';
+  await deploy('infra', { other: labelled(users) });
+  await deploy('one', { site: guarded('one') });
+  const hash = store.view().servicesBy.named('one_site')[0]?.boundNames?.items[0]?.guards ?? assert.fail();
+  for (const role of ['viewer', 'deployer'] as const) {
+    const call = callBy(tokenCaller({ role, stack: 'one' }));
+    const answer = JSON.stringify(await control.getService({ reference: 'one_site' }, call));
+    assert.ok(answer.includes('one.test') && !answer.includes(hash), role);
+  }
 });

@@ -20,7 +20,7 @@ export const guarded = (stack: string, ...lines: readonly string[]) =>
   site(stack, PORT, 'routers.web.middlewares=m', ...lines);
 
 export async function openSwarm(role: string) {
-  const { store, must, admin, image } = await openTwoStacks();
+  const { control, store, must, admin, image } = await openTwoStacks();
   await admin('network create -d overlay common');
   for (const stack of ['one', 'two']) await admin(`share add network common --stack ${stack}`);
   const skep = (stack: string, line: string, input = '') =>
@@ -58,5 +58,5 @@ export async function openSwarm(role: string) {
     for (let pass = 0; pass < 6; pass++)
       await store.update((view) => decide?.(view, { nowMs, newId: () => '' }).changes ?? []);
   };
-  return { settle, store, must, admin, skep, deploy, routeOf, succeed, asOfEarlierRelease };
+  return { control, settle, store, must, admin, skep, deploy, routeOf, succeed, asOfEarlierRelease };
 }
