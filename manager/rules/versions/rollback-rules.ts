@@ -225,6 +225,15 @@ export function rollBackTo(
     accessKeeperOf(view, current)(withProtectionOf(binding, earlier, { keepsClosed })),
     undoneFiles,
   );
+  const undoesDeploy = undoneFiles !== undefined;
+  if (undoesDeploy && [earlier, spec].every((one) => keepsUnprovenVersion(current, one))) {
+    const service = pauseReasonOf(current) === undefined ? replaceSpec(current, spec) : { ...current, spec };
+    const warnings = [
+      ...rollbackPortWarnings(current.spec, earlier, spec),
+      ...keptAccessWarnings(earlier, spec),
+    ];
+    return storeService(view, { ...context, isRollback: true }, current, { service, warnings });
+  }
   const reason = pauseReasonOf(current) ?? 'update rolled back by a user';
   const service = isUnproven(current) ? withFailedOrigin(current, reason) : current;
   const warnings = [
@@ -252,4 +261,10 @@ export function rollBackTo(
   const restored = withoutCommands(next);
   const started = isJob(spec.mode) ? restored : { ...restored, updateStatus: rollbackStatus(context) };
   return storeService(view, { ...context, isRollback: true }, service, { service: started, warnings });
+}
+
+/** Reports whether only settings return, below a version of another deploy. That one must not skip its checks. */
+function keepsUnprovenVersion(current: Service, { task }: ServiceSpec): boolean {
+  if (current.unproven !== 'spec' || current.previousSpec === undefined) return false;
+  return isSameData(task, current.spec.task) && !isSameData(task, current.previousSpec.task);
 }

@@ -207,3 +207,21 @@ describe('a rollback beside a later deploy of the stack', () => {
     });
   }
 });
+
+it('a rollback of mere settings starts no later version whose command has failed', async () => {
+  const app = openApplication();
+  const migrating = { ...web, 'x-before-deploy': 'migrate' };
+  await app.deploy({ services: { web: migrating } });
+  const services = {
+    web: { ...migrating, deploy: { replicas: 2 } },
+    api: { ...migrating, image: 'api:slow' },
+  };
+  const { id } = await app.deploy({ services }, OR_BACK);
+  const spec = withImage(app.service('web').spec, 'web:unmigrated');
+  const request = { reference: 'app_web', version: 0, rollback: false, spec };
+  app.ask((view, by) => withDeploy(view, by, updateServiceRule(view, by, request), { action: 'deploy' }));
+  app.wait();
+  assert.equal(app.stateOf(id), 'failed');
+  assert.equal(app.service('web').updateStatus?.state, 'paused');
+  assert.ok(!app.starts.includes('web web:unmigrated'));
+});
