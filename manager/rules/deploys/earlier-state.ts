@@ -10,8 +10,13 @@ import type {
 import { heldAddresses } from '../../../lib/ingress/domain-moves.ts';
 import { groupBy } from '../../../lib/lists.ts';
 import { isSameData } from '../../../lib/same-data.ts';
-import { changedContents, fileIdOf, filesOfSpec } from '../../../lib/services/file-versions.ts';
-import { settingKeyOf } from '../../../lib/services/previous-version.ts';
+import {
+  changedContents,
+  fileIdOf,
+  filesOfSpec,
+  isSameTaskButForContents,
+} from '../../../lib/services/file-versions.ts';
+import { settingKeyOf, specBefore } from '../../../lib/services/previous-version.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { withChanges } from '../../../lib/with-changes.ts';
 import { unpackRecord } from '../../../proto/packed-spec.ts';
@@ -23,6 +28,8 @@ export interface EarlierService {
   readonly undoneFileIds: readonly string[];
   /** Set if a deploy has removed the service. */
   readonly removed?: RecordedService;
+  /** True if its tasks keep a change that came after the last of the deploys. */
+  readonly keepsLaterChange?: boolean;
 }
 
 export interface EarlierState extends Omit<DeployRecord, 'services'> {
@@ -50,6 +57,16 @@ function withoutChange(current: ServiceSpec, before: ServiceSpec, after: Service
     ...settings,
     task: { ...merged.task, container: { ...mainContainerOf(merged.task), env } },
   };
+}
+
+function isSameVersion({ task: left }: ServiceSpec, { task: right }: ServiceSpec): boolean {
+  return isSameTaskButForContents({ ...left, forceUpdate: right.forceUpdate }, right);
+}
+
+/** Reports whether `spec` keeps an update that is not taken back, and that has yet to pass its checks. */
+export function keepsUnprovenUpdate(current: Service, spec: ServiceSpec, earlier: EarlierService): boolean {
+  if (current.unproven !== 'spec' || isSameData(spec.task, specBefore(current).task)) return false;
+  return earlier.keepsLaterChange === true || isSameData(spec.task, current.spec.task);
 }
 
 /** A secret returns only from content that never worked. Only a user takes back a config that was replaced since. */
@@ -131,7 +148,9 @@ export function earlierState(
           ...later.undoneFileIds,
           ...undoneFiles(before, after, spec, { hasWorked: working.has(name), isByUser }),
         ];
-        services.set(key, { ...later, spec: withoutChange(spec, before, after), undoneFileIds });
+        const merged = withoutChange(spec, before, after);
+        const keepsLaterChange = (later.keepsLaterChange ?? true) && !isSameVersion(merged, before);
+        services.set(key, { ...later, spec: merged, undoneFileIds, keepsLaterChange });
       }
     }
   }

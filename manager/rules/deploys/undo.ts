@@ -25,7 +25,7 @@ import { isSameData } from '../../../lib/same-data.ts';
 import { awaitedParts } from '../../../lib/services/deploys.ts';
 import { fileIdOf, filesOfSpec, versionOf, withSecretsOf } from '../../../lib/services/file-versions.ts';
 import { isPortLabel, withProtectionOf } from '../../../lib/services/port-restrictions.ts';
-import { canFallBack, pauseReasonOf, specBefore } from '../../../lib/services/previous-version.ts';
+import { canFallBack, specBefore } from '../../../lib/services/previous-version.ts';
 import { portReference, REFERENCES } from '../../../lib/services/references.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { asReturned } from '../../../lib/services/version-history.ts';
@@ -46,8 +46,8 @@ import { fitInOneEntry } from '../stacks/stack-rules.ts';
 import { servicesOfStack, sortByDependencies } from '../stacks/stack-services.ts';
 import { withoutTakenClaims } from '../versions/held-claims.ts';
 import { abortRelease, canAbort, contentWarnings } from '../versions/release-rules.ts';
-import { removedVolumeWarnings, rollBackTo } from '../versions/rollback-rules.ts';
-import { asFailed, replaceSpec } from '../versions/service-revisions.ts';
+import { removedVolumeWarnings, returningSpec, rollBackTo } from '../versions/rollback-rules.ts';
+import { amendSpec, asFailed } from '../versions/service-revisions.ts';
 import { returnNames } from '../web/bound-names.ts';
 import { withMoves } from '../web/domain-moves.ts';
 import { recordedServices } from '../web/past-sites.ts';
@@ -60,7 +60,13 @@ import {
   withSomeHost,
 } from '../web/rollback-access.ts';
 import { withEnoughReplicas } from './earlier-replicas.ts';
-import { type EarlierService, type EarlierState, earlierState, namesAfter } from './earlier-state.ts';
+import {
+  type EarlierService,
+  type EarlierState,
+  earlierState,
+  keepsUnprovenUpdate,
+  namesAfter,
+} from './earlier-state.ts';
 import { beforeItsTurn } from './order.ts';
 import { asDeploy } from './stack-deploy.ts';
 
@@ -251,11 +257,9 @@ function returnChanges(
   const { draft, context, undone, warnings } = undoing;
   const { view } = draft;
   if (current.turn === undefined && isSameButForRestarts(current.spec, spec)) return [];
-  if (undoing.keepsVersions && current.turn === undefined) {
-    // A version that has failed must not be tried again for a port.
-    const service = pauseReasonOf(current) === undefined ? replaceSpec(current, spec) : { ...current, spec };
-    return storeService(view, context, current, { service, warnings: [] }).changes;
-  }
+  const updateTo = (next: ServiceSpec) =>
+    storeService(view, context, current, { service: amendSpec(current, next), warnings: [] }).changes;
+  if (undoing.keepsVersions && current.turn === undefined) return updateTo(spec);
   const isPrevious = canFallBack(current) && isSameData(specBefore(current), spec);
   const unbegun =
     isPrevious && current.turn && beforeItsTurn(view, current, 'its deploy was taken back', context.nowMs);
@@ -267,17 +271,16 @@ function returnChanges(
   const movedPorts = spec.endpoint.ports.filter(
     (port) => port.publishedPort !== 0 && taken.includes(portReference(port)),
   );
-  const undoneFiles = { ids: earlier.undoneFileIds };
+  const target = { spec, isPrevious: hasFailed, undoneFiles: { ids: earlier.undoneFileIds }, movedPorts };
+  if (keepsUnprovenUpdate(current, spec, earlier)) {
+    const returning = returningSpec(view, current, target);
+    warnings.push(...returning.warnings);
+    return isSameData(returning.spec, current.spec) ? [] : updateTo(returning.spec);
+  }
   const { changes, result } =
     isPrevious && canAbort(current) && hasFailed
       ? abortRelease(view, context, current, true)
-      : rollBackTo(view, context, current, {
-          spec,
-          outcome: 'ran',
-          isPrevious: hasFailed,
-          undoneFiles,
-          movedPorts,
-        });
+      : rollBackTo(view, context, current, { ...target, outcome: 'ran' });
   // An automatic rollback makes the earlier content of a secret its newest.
   const needless = undoing.isAutomatic ? contentWarnings(current.spec, result.service.spec) : [];
   warnings.push(...result.warnings.filter((warning) => !needless.includes(warning)));

@@ -200,16 +200,12 @@ function withEarlierResult(
     : service;
 }
 
-/**
- * Returns to an earlier specification. One that never ran gets an ordinary update, with its commands and its canary.
- * Throws if the specification is no longer valid.
- */
-export function rollBackTo(
+/** Returns an earlier specification with today's protection and secrets. Throws if it is no longer valid. */
+export function returningSpec(
   view: StoreView,
-  context: RuleContext,
   current: Service,
-  { spec: earlier, outcome, isPrevious, undoneFiles, movedPorts = [] }: RollbackTarget,
-): Outcome<ServiceResponse> {
+  { spec: earlier, isPrevious, undoneFiles, movedPorts = [] }: Omit<RollbackTarget, 'outcome'>,
+): { readonly spec: ServiceSpec; readonly warnings: readonly string[] } {
   // Who takes back an update that has not succeeded does not ask for the ports that it removed.
   const keepsClosed =
     isPrevious && (['updating', 'paused'].includes(current.updateStatus?.state ?? '') || isHeldBack(current));
@@ -225,24 +221,33 @@ export function rollBackTo(
     accessKeeperOf(view, current)(withProtectionOf(binding, earlier, { keepsClosed })),
     undoneFiles,
   );
-  const undoesDeploy = undoneFiles !== undefined;
-  if (undoesDeploy && [earlier, spec].every((one) => keepsUnprovenVersion(current, one))) {
-    const service = pauseReasonOf(current) === undefined ? replaceSpec(current, spec) : { ...current, spec };
-    const warnings = [
-      ...rollbackPortWarnings(current.spec, earlier, spec),
-      ...keptAccessWarnings(earlier, spec),
-    ];
-    return storeService(view, { ...context, isRollback: true }, current, { service, warnings });
-  }
+  const warnings = [
+    ...contentWarnings(current.spec, spec),
+    ...rollbackPortWarnings(current.spec, earlier, spec),
+    ...keptAccessWarnings(earlier, spec),
+    ...endedDomainWarnings(current.spec, spec),
+    ...removedVolumeWarnings(view, current.spec, spec),
+  ];
+  return { spec, warnings };
+}
+
+/**
+ * Returns to an earlier specification. One that never ran gets an ordinary update, with its commands and its canary.
+ * Throws if the specification is no longer valid.
+ */
+export function rollBackTo(
+  view: StoreView,
+  context: RuleContext,
+  current: Service,
+  target: RollbackTarget,
+): Outcome<ServiceResponse> {
+  const { outcome, isPrevious } = target;
+  const { spec, warnings: ofSpec } = returningSpec(view, current, target);
   const reason = pauseReasonOf(current) ?? 'update rolled back by a user';
   const service = isUnproven(current) ? withFailedOrigin(current, reason) : current;
   const warnings = [
-    ...contentWarnings(service.spec, spec),
-    ...rollbackPortWarnings(service.spec, earlier, spec),
-    ...keptAccessWarnings(earlier, spec),
+    ...ofSpec,
     ...stoppedCommandWarnings(service),
-    ...endedDomainWarnings(service.spec, spec),
-    ...removedVolumeWarnings(view, service.spec, spec),
     ...(context.isInStack === true ? [] : selfHealWarnings(view, current)),
   ];
   // A revision counts as a new version. If it fails, a rollback returns to the last version that ran.
@@ -261,10 +266,4 @@ export function rollBackTo(
   const restored = withoutCommands(next);
   const started = isJob(spec.mode) ? restored : { ...restored, updateStatus: rollbackStatus(context) };
   return storeService(view, { ...context, isRollback: true }, service, { service: started, warnings });
-}
-
-/** Reports whether only settings return, below a version of another deploy. That one must not skip its checks. */
-function keepsUnprovenVersion(current: Service, { task }: ServiceSpec): boolean {
-  if (current.unproven !== 'spec' || current.previousSpec === undefined) return false;
-  return isSameData(task, current.spec.task) && !isSameData(task, current.previousSpec.task);
 }

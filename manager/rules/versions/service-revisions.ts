@@ -241,6 +241,17 @@ export function replaceSpec(service: Service, spec: ServiceSpec): Service {
   return withDeployment(next, service, isTaskChanged);
 }
 
+/** Like {@link replaceSpec}, but does not try a failed version again for settings beside its tasks. */
+export function amendSpec(service: Service, spec: ServiceSpec): Service {
+  if (pauseReasonOf(service) === undefined || !isSameData(service.spec.task, spec.task))
+    return replaceSpec(service, spec);
+  return {
+    ...service,
+    spec,
+    ...(service.previousSpec && { previousSpec: previousAfterChange(service, spec) }),
+  };
+}
+
 function previousAfter(
   service: Service,
   next: ServiceSpec,

@@ -4,6 +4,7 @@ import { rollBackStackRule } from '../../../../manager/rules/deploys/history.ts'
 import { withDeploy } from '../../../../manager/rules/deploys/new-deploy.ts';
 import { updateFileRule } from '../../../../manager/rules/files/file-rules.ts';
 import { updateServiceRule } from '../../../../manager/rules/services/service-rules.ts';
+import { isRunning } from '../../../../manager/rules/versions/stable-tasks.ts';
 import { withImage } from '../../orchestrator/rollout/shop.ts';
 import { OR_BACK, openApplication } from './application.ts';
 
@@ -208,20 +209,53 @@ describe('a rollback beside a later deploy of the stack', () => {
   }
 });
 
-it('a rollback of mere settings starts no later version whose command has failed', async () => {
-  const app = openApplication();
+describe('a rollback below a later update that has not succeeded', () => {
   const migrating = { ...web, 'x-before-deploy': 'migrate' };
-  await app.deploy({ services: { web: migrating } });
-  const services = {
-    web: { ...migrating, deploy: { replicas: 2 } },
-    api: { ...migrating, image: 'api:slow' },
-  };
-  const { id } = await app.deploy({ services }, OR_BACK);
-  const spec = withImage(app.service('web').spec, 'web:unmigrated');
-  const request = { reference: 'app_web', version: 0, rollback: false, spec };
-  app.ask((view, by) => withDeploy(view, by, updateServiceRule(view, by, request), { action: 'deploy' }));
-  app.wait();
-  assert.equal(app.stateOf(id), 'failed');
-  assert.equal(app.service('web').updateStatus?.state, 'paused');
-  assert.ok(!app.starts.includes('web web:unmigrated'));
+  const canary = { 'x-canary': { steps: '50%', promote: 'manual' } };
+
+  for (const [undone, replicas, environment] of [
+    ['replicas', 3, []],
+    ['variables', 2, ['A=1']],
+  ] as const) {
+    for (const [image, settings, running] of [
+      ['web:unmigrated', {}, ['web:1']],
+      ['web:slow', {}, ['web:1']],
+      ['web:crash', {}, ['web:1']],
+      ['web:2', canary, ['web:1', 'web:2']],
+    ] as const) {
+      it(`returns the ${undone}, and spares ${image} no check`, async () => {
+        const app = openApplication();
+        await app.deploy({ services: { web: { ...migrating, deploy: { ...settings, replicas: 2 } } } });
+        const services = {
+          web: { ...migrating, environment, deploy: { ...settings, replicas } },
+          api: { ...migrating, image: 'api:slow' },
+        };
+        const { id } = (await app.deployBriefly({ services }, OR_BACK)) ?? assert.fail();
+        app.moveClock(210_000);
+        const spec = withImage(app.service('web').spec, image);
+        const request = { reference: 'app_web', version: 0, rollback: false, spec };
+        app.ask((view, by) =>
+          withDeploy(view, by, updateServiceRule(view, by, request), { action: 'deploy' }),
+        );
+        app.wait();
+        assert.equal(app.stateOf(id), 'failed');
+
+        const service = app.service('web');
+        const images = app.view
+          .tasksOfService(service.id)
+          .filter(isRunning)
+          .map((task) => task.spec.container.image);
+        assert.deepEqual([...new Set(images)].sort(), running);
+        assert.deepEqual(service.spec.task.container.env, []);
+        assert.notEqual(app.stateOf(app.view.deploys.get(id)?.rollbackId ?? assert.fail()), 'succeeded');
+
+        app.ask((view, by) =>
+          updateServiceRule(view, by, { reference: 'app_web', version: 0, rollback: true }),
+        );
+        app.wait();
+        assert.deepEqual(app.running(), ['web:1']);
+        assert.deepEqual(app.service('web').spec.mode, { kind: 'replicated', replicas: 2 });
+      });
+    }
+  }
 });
