@@ -69,6 +69,13 @@ export function keepsUnprovenUpdate(current: Service, spec: ServiceSpec, earlier
   return earlier.keepsLaterChange === true || isSameData(spec.task, current.spec.task);
 }
 
+/** Leaves a later update the checks that it began with. An image that returns may lack the newer command. */
+export function withChecksOf(current: Service, spec: ServiceSpec, earlier: EarlierService): ServiceSpec {
+  const { deployCommands, release, update, task } = current.spec;
+  if (!earlier.keepsLaterChange || task.container.image !== spec.task.container.image) return spec;
+  return { ...spec, ...(deployCommands && { deployCommands }), ...(release && { release, update }) };
+}
+
 /** A secret returns only from content that never worked. Only a user takes back a config that was replaced since. */
 function undoneFiles(
   before: ServiceSpec,

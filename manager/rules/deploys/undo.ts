@@ -66,8 +66,9 @@ import {
   earlierState,
   keepsUnprovenUpdate,
   namesAfter,
+  withChecksOf,
 } from './earlier-state.ts';
-import { beforeItsTurn } from './order.ts';
+import { beforeItsTurn, withoutTurn } from './order.ts';
 import { asDeploy } from './stack-deploy.ts';
 
 export interface Undo {
@@ -257,8 +258,8 @@ function returnChanges(
   const { draft, context, undone, warnings } = undoing;
   const { view } = draft;
   if (current.turn === undefined && isSameButForRestarts(current.spec, spec)) return [];
-  const updateTo = (next: ServiceSpec) =>
-    storeService(view, context, current, { service: amendSpec(current, next), warnings: [] }).changes;
+  const updateTo = (next: ServiceSpec, from = current) =>
+    storeService(view, context, current, { service: amendSpec(from, next), warnings: [] }).changes;
   if (undoing.keepsVersions && current.turn === undefined) return updateTo(spec);
   const isPrevious = canFallBack(current) && isSameData(specBefore(current), spec);
   const unbegun =
@@ -273,8 +274,10 @@ function returnChanges(
   );
   const target = { spec, isPrevious: hasFailed, undoneFiles: { ids: earlier.undoneFileIds }, movedPorts };
   if (keepsUnprovenUpdate(current, spec, earlier)) {
-    const returning = returningSpec(view, current, target);
+    const returning = returningSpec(view, current, { ...target, spec: withChecksOf(current, spec, earlier) });
     warnings.push(...returning.warnings);
+    if (earlier.keepsLaterChange && undone.some(({ id }) => id === current.turn?.deployId))
+      return updateTo(returning.spec, withoutTurn(current));
     return isSameData(returning.spec, current.spec) ? [] : updateTo(returning.spec);
   }
   const { changes, result } =

@@ -258,4 +258,41 @@ describe('a rollback below a later update that has not succeeded', () => {
       });
     }
   }
+
+  async function rolledBackBelow(image: string, first: object, added: object) {
+    const app = openApplication();
+    await app.deploy({ services: { web: first, api: migrating } });
+    const services = {
+      web: { ...first, ...added, environment: ['A=1'] },
+      api: { ...migrating, image: 'api:slow' },
+    };
+    const { id } = (await app.deployBriefly({ services }, OR_BACK)) ?? assert.fail();
+    app.moveClock(210_000);
+    const spec = withImage(app.service('web').spec, image);
+    const request = { reference: 'app_web', version: 0, rollback: false, spec };
+    app.ask((view, by) => withDeploy(view, by, updateServiceRule(view, by, request), { action: 'deploy' }));
+    app.wait();
+    assert.equal(app.stateOf(id), 'failed');
+    const state = app.stateOf(app.view.deploys.get(id)?.rollbackId ?? assert.fail());
+    return { state, starts: [...new Set(app.starts)].filter((start) => start.endsWith(image)) };
+  }
+
+  it('lets it begin if it waited for its turn in that deploy', async () => {
+    assert.deepEqual(await rolledBackBelow('web:2', { ...migrating, depends_on: ['api'] }, {}), {
+      state: 'succeeded',
+      starts: ['migrate web:2', 'web:2'],
+    });
+  });
+
+  it('leaves it a command that came with that deploy', async () => {
+    assert.deepEqual(await rolledBackBelow('web:unmigrated', web, migrating), {
+      state: 'failed',
+      starts: ['migrate web:unmigrated'],
+    });
+  });
+
+  it('leaves it a canary that came with that deploy', async () => {
+    const [first, added] = [{ ...web, deploy: { replicas: 2 } }, { deploy: { ...canary, replicas: 2 } }];
+    assert.equal((await rolledBackBelow('web:2', first, added)).state, 'awaiting-promotion');
+  });
 });
