@@ -189,20 +189,18 @@ async function runPass(
       const focus = agenda.next(view, nowMs);
       if (focus === undefined) return [];
       const source = agenda.isAuditing() ? plainView(view) : view;
-      // Nodes confirm without a change of the store, so an audit may be the first pass to see that.
+      // Nodes confirm and report their load without a change of the store, so an audit may be the first to see that.
       let hasAskedNodes = false;
-      const watched = applied && {
-        at(index: number) {
-          hasAskedNodes = true;
-          return applied.at(index);
-        },
+      const fromNodes = <Answer>(answer: Answer): Answer => {
+        hasAskedNodes = true;
+        return answer;
       };
       const context = {
         nowMs,
         newId,
         leadingSinceMs,
-        ...(loads && { loads }),
-        ...(watched && { applied: watched }),
+        ...(loads && { loads: { get: (id: string) => fromNodes(loads.get(id)) } }),
+        ...(applied && { applied: { at: (index: number) => fromNodes(applied.at(index)) } }),
       };
       const decision = controller.decide(source, context, focus);
       agenda.recordDecision(decision, nowMs);

@@ -108,7 +108,7 @@ export interface DecisionContext {
   readonly nowMs: number;
   readonly newId: () => string;
   /** The load of services for which `needsLoad` is true. Absent in dry runs (manager/plan/forecast.ts). */
-  readonly loads?: LoadWindows;
+  readonly loads?: Pick<LoadWindows, 'get'>;
   /** Absent in dry runs. */
   readonly applied?: AppliedStates;
   /** When this manager became the leader. Absent in dry runs. */

@@ -2,7 +2,8 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { DAY_MS, MINUTE_MS } from '../../lib/text/units.ts';
-import { startControlLoop } from '../../manager/control-loop.ts';
+import { MISSED_DECISION_MESSAGE, startControlLoop } from '../../manager/control-loop.ts';
+import type { Decide } from '../../manager/store/store.ts';
 import { steppedClock } from '../harness/stepped-clock.ts';
 import { openApi } from './api/api-store.ts';
 
@@ -31,4 +32,32 @@ describe('the control loop', () => {
     loop.close();
     assert.deepEqual(askedAtMs, [80 * DAY_MS, MINUTE_MS, 2 * MINUTE_MS]);
   });
+
+  for (const readsLoad of [false, true]) {
+    it(`${readsLoad ? 'excuses' : 'reports'} a decision of an audit ${readsLoad ? 'about' : 'without'} the load`, async () => {
+      const { store } = await openApi();
+      const { clock, advance } = steppedClock();
+      const messages: string[] = [];
+      let passes = 0;
+      const decide: Decide = (_view, { loads }) => {
+        if (readsLoad) loads?.get('web');
+        return { changes: ++passes === 2 ? [{ kind: 'remove', objectKind: 'task', id: 'old' }] : [] };
+      };
+      const loop = startControlLoop({
+        store,
+        controllers: [{ name: 'late', decide }],
+        clock,
+        loads: new Map(),
+        newId: () => '',
+        log: (_level, message) => void messages.push(message),
+      });
+      for (const byMs of [0, DAY_MS]) {
+        advance(byMs);
+        for (let turn = 0; turn < 5; turn++) await nextTurn();
+      }
+      loop.close();
+      assert.ok(passes >= 2);
+      assert.equal(messages.includes(MISSED_DECISION_MESSAGE), !readsLoad);
+    });
+  }
 });
