@@ -72,7 +72,8 @@ export function keepsUnprovenUpdate(current: Service, spec: ServiceSpec, earlier
 /** Leaves a later update the checks that it began with. An image that returns may lack the newer command. */
 export function withChecksOf(current: Service, spec: ServiceSpec, earlier: EarlierService): ServiceSpec {
   const { deployCommands, release, update, task } = current.spec;
-  if (!earlier.keepsLaterChange || task.container.image !== spec.task.container.image) return spec;
+  if (!earlier.keepsLaterChange || mainContainerOf(task).image !== mainContainerOf(spec.task).image)
+    return spec;
   return { ...spec, ...(deployCommands && { deployCommands }), ...(release && { release, update }) };
 }
 
