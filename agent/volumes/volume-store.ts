@@ -57,7 +57,7 @@ interface Prune {
 }
 
 export interface VolumeStore extends VolumeContent {
-  /** Creates a volume. If the name exists, returns that volume, as in Docker. */
+  /** Creates a volume. If the name exists, returns that volume unless it lacks the driver, as in Docker. */
   create(request: {
     readonly name: string;
     readonly driver: string;
@@ -191,6 +191,18 @@ function driverOf({
   };
 }
 
+/** Accepts any volume for `local`, which clients send if the user names no driver. */
+function requireDriver({ name, driver = LOCAL_DRIVER }: VolumeRecord, wanted: string): void {
+  if (['', LOCAL_DRIVER, driver].includes(wanted)) return;
+  throw new SkepError(
+    'ALREADY_EXISTS',
+    `volume ${name} already exists with the driver ${driver}, not ${wanted}`,
+    {
+      help: 'choose another name, or remove that volume first',
+    },
+  );
+}
+
 function release(context: StoreContext, taskId: string): void {
   for (const [name, users] of [...context.users]) {
     if (!users.delete(taskId)) continue;
@@ -273,6 +285,7 @@ function methods(context: StoreContext): VolumeStore {
         if (!context.records.has(name)) await recheck(context, name);
         return createMissing(context, { name, labels, taskId: '', ...driverOf({ driver, options }) });
       });
+      requireDriver(record, driver);
       return show(context, record);
     },
     list: () => [...context.records.values()].map((record) => show(context, record)),

@@ -81,6 +81,19 @@ describe('a volume with a driver', { skip: reasonToSkip() }, () => {
     assert.deepEqual(store.list(), []);
   });
 
+  it('is not reported as created if its name belongs to a folder of the node', async (test) => {
+    const { store } = await openWithDriver(test);
+    const createWith = (name: string, driver: string) => store.create({ name, driver, labels: {} });
+    await createWith('folder', '');
+    await assert.rejects(
+      create(store, 'folder'),
+      refusal('ALREADY_EXISTS', /with the driver local, not kept/),
+    );
+    await create(store, 'data');
+    for (const driver of ['kept', 'local', ''])
+      assert.equal((await createWith('data', driver)).driver, 'kept');
+  });
+
   it('is created by its first task, which gets an error with the path of a missing driver', async (test) => {
     const { place, store } = await openWithDriver(test);
     const other = { ...plain('other'), driver: 'missing' };
