@@ -117,7 +117,7 @@ const NETWORKS: readonly Documented[] = [
     why: 'Published ports need not be exposed.',
     where: /^container (?:list \[\]\.Ports|inspect \.NetworkSettings\.Ports\.80\/tcp)/,
     real: /^(?:undefined|1|7070)$/,
-    own: /^(?:1|2|80|7070|18080|"18080"|"0\.0\.0\.0"|"tcp")$/,
+    own: /^(?:1|2|80|7070|18080|"18080"|"0\.0\.0\.0"|"::"|"tcp")$/,
   },
   {
     why: 'A missing network is refused immediately, and not at the next start.',
@@ -156,6 +156,12 @@ const NETWORKS: readonly Documented[] = [
 ];
 
 const CONTAINERS: readonly Documented[] = [
+  {
+    why: 'A log option that does less than in Docker gets a warning.',
+    where: /^container create \.Warnings$/,
+    real: /^null$/,
+    own: /^"only docker logs --details shows [^|]+$/,
+  },
   {
     why: 'Images and containers share unpacked layers, and have no separate folders.',
     where: /^(?:image|container) inspect \.(?:GraphDriver\.|Driver$)/,
