@@ -146,7 +146,8 @@ export function createReleaseOracle(world: World) {
     const isRestart = slots.get(key)?.has(number) === true;
     slots.set(key, (slots.get(key) ?? new Set<number>()).add(number));
     const { state } = known(number);
-    const [service] = states;
+    // One entry can restart a task and then return to a version with other settings.
+    const service = states.find(({ specVersion }) => specVersion === task.specVersion) ?? states[0];
     if (service === undefined || state === 'ran' || !isWanted(task)) return;
     // One entry can create a task and then pause its update.
     const wasStopped = states.every(isStopped);
