@@ -1,5 +1,12 @@
 import assert from 'node:assert/strict';
-import { type Change, type Deploy, isWanted, type Service, type Task } from '../../../lib/domain/objects.ts';
+import {
+  type Change,
+  type Deploy,
+  isWanted,
+  type Service,
+  type ServiceSpec,
+  type Task,
+} from '../../../lib/domain/objects.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { awaitedParts, hasEnded } from '../../../lib/services/deploys.ts';
 import { isJob } from '../../../lib/services/service-mode.ts';
@@ -40,8 +47,18 @@ function checkRuns(view: StoreView, deploy: Deploy, { id, spec, turn, deployment
   assert.ok(length >= spec.mode.replicas, `${problem} has ${length} of ${spec.mode.replicas} tasks`);
 }
 
+function hasRoute(spec: ServiceSpec | undefined, host: string, path: string): boolean {
+  return spec?.ingress?.routes.some((route) => route.host === host && route.path === path) === true;
+}
+
 /** Checks that each node that the deploy does not name has the routes of a service, and a task of its version. */
-function checkServed(world: World, view: StoreView, deploy: Deploy, { id, spec }: Service): void {
+function checkServed(
+  world: World,
+  view: StoreView,
+  deploy: Deploy,
+  { id, spec }: Service,
+  awaited = spec,
+): void {
   const tasks = view.tasksOfService(id).filter(isWanted);
   if (tasks.length === 0 || tasks.some(({ version }) => version === deploy.version)) return;
   const isCurrent = (taskId: string) =>
@@ -51,11 +68,9 @@ function checkServed(world: World, view: StoreView, deploy: Deploy, { id, spec }
     // A machine may have lost its power since it confirmed.
     if (isNamed || (machine.proxy.served === undefined && !world.isCalm)) continue;
     for (const { host, path, move } of spec.ingress?.routes ?? []) {
-      if (move !== undefined) continue;
+      if (move !== undefined || !hasRoute(awaited, host, path)) continue;
       const answer = visit(machine, { host, path });
-      const isHandedOver = view.services
-        .get(answer?.serviceId ?? '')
-        ?.spec.ingress?.routes.some((route) => route.host === host && route.path === path);
+      const isHandedOver = hasRoute(view.services.get(answer?.serviceId ?? '')?.spec, host, path);
       if (isHandedOver && answer?.serviceId !== id && answer?.taskIds.length) continue;
       assert.ok(
         answer?.serviceId === id && answer.taskIds.some(isCurrent),
@@ -68,6 +83,8 @@ function checkServed(world: World, view: StoreView, deploy: Deploy, { id, spec }
 /** Returns the rule for each entry of the log. */
 export function createDeployCheck(world: World): (view: StoreView, changes: readonly Change[]) => void {
   const ended = new Map<string, Deploy>();
+  /** The services of each deploy when its last wait began. A route that comes later is up to a later deploy. */
+  const lastAwaited = new Map<string, readonly Service[]>();
   return (view, changes) => {
     for (const change of changes) {
       const deploy = change.kind === 'put' ? view.deploys.get(change.object.id) : undefined;
@@ -88,13 +105,15 @@ export function createDeployCheck(world: World): (view: StoreView, changes: read
         `${nameOf(deploy)} changes after its end`,
       );
       if (hasEnded(deploy)) ended.set(id, deploy);
+      else lastAwaited.set(id, deploy.isInLastWait ? servicesIn(view, deploy) : []);
       if (state !== 'succeeded') continue;
       for (const part of awaitedParts(deploy)) {
         const service = view.services.get(part.id);
         // The same entry may have changed the service after the decision.
         if (service === undefined || service.version === deploy.version) continue;
         checkRuns(view, deploy, service);
-        if (part.change !== 'unchanged') checkServed(world, view, deploy, service);
+        const awaited = lastAwaited.get(id)?.find((one) => one.id === part.id);
+        if (part.change !== 'unchanged') checkServed(world, view, deploy, service, awaited?.spec);
       }
     }
   };
