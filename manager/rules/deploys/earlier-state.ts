@@ -6,6 +6,7 @@ import type {
   RecordedService,
   Service,
   ServiceSpec,
+  UpdatePolicy,
 } from '../../../lib/domain/objects.ts';
 import { heldAddresses } from '../../../lib/ingress/domain-moves.ts';
 import { groupBy } from '../../../lib/lists.ts';
@@ -69,12 +70,27 @@ export function keepsUnprovenUpdate(current: Service, spec: ServiceSpec, earlier
   return earlier.keepsLaterChange === true || isSameData(spec.task, current.spec.task);
 }
 
+function withStricterMonitoring(policy: UpdatePolicy, other: UpdatePolicy): UpdatePolicy {
+  const isLaxer = policy.failureAction === 'continue' || other.failureAction === 'rollback';
+  return {
+    ...policy,
+    monitorMs: Math.max(policy.monitorMs, other.monitorMs),
+    maxFailureRatio: Math.min(policy.maxFailureRatio, other.maxFailureRatio),
+    failureAction: (isLaxer ? other : policy).failureAction,
+  };
+}
+
 /** Leaves a later update the checks that it began with. An image that returns may lack the newer command. */
 export function withChecksOf(current: Service, spec: ServiceSpec, earlier: EarlierService): ServiceSpec {
+  if (!earlier.keepsLaterChange) return spec;
   const { deployCommands, release, update, task } = current.spec;
-  if (!earlier.keepsLaterChange || mainContainerOf(task).image !== mainContainerOf(spec.task).image)
-    return spec;
-  return { ...spec, ...(deployCommands && { deployCommands }), ...(release && { release, update }) };
+  const monitored = { ...spec, update: withStricterMonitoring(spec.update, update) };
+  if (mainContainerOf(task).image !== mainContainerOf(spec.task).image) return monitored;
+  return {
+    ...monitored,
+    ...(deployCommands && { deployCommands }),
+    ...(release && { release, update: withStricterMonitoring(update, spec.update) }),
+  };
 }
 
 /** A secret returns only from content that never worked. Only a user takes back a config that was replaced since. */

@@ -259,9 +259,8 @@ describe('a rollback below a later update that has not succeeded', () => {
     }
   }
 
-  async function rolledBackBelow(image: string, first: object, added: object) {
-    const app = openApplication();
-    await app.deploy({ services: { web: first, api: migrating } });
+  async function rolledBackBelow(image: string, first: object, added: object, app = openApplication()) {
+    await app.deploy({ services: { web: first, api: migrating }, volumes: { data: {} } });
     const services = {
       web: { ...first, ...added, environment: ['A=1'] },
       api: { ...migrating, image: 'api:slow' },
@@ -295,4 +294,36 @@ describe('a rollback below a later update that has not succeeded', () => {
     const [first, added] = [{ ...web, deploy: { replicas: 2 } }, { deploy: { ...canary, replicas: 2 } }];
     assert.equal((await rolledBackBelow('web:2', first, added)).state, 'awaiting-promotion');
   });
+
+  it('leaves it a blue-green update that came with that deploy', async () => {
+    const added = { deploy: { 'x-blue-green': { promote: 'manual' } } };
+    assert.equal((await rolledBackBelow('web:2', web, added)).state, 'awaiting-promotion');
+  });
+
+  it('returns no volume that would end its canary', async () => {
+    const app = openApplication();
+    const added = { volumes: [], deploy: { ...canary, replicas: 2 } };
+    const { state } = await rolledBackBelow('web:2', { ...web, volumes: ['data:/data'] }, added, app);
+    assert.deepEqual([state, app.running()], ['failed', ['web:1', 'web:2']]);
+    assert.equal(app.service('api').spec.task.container.image, 'web:1');
+  });
+
+  const strict = { deploy: { update_config: { monitor: '200s', failure_action: 'rollback' } } };
+  const lax = {
+    deploy: { update_config: { monitor: '100s', failure_action: 'continue', max_failure_ratio: 1 } },
+  };
+
+  for (const [how, first, added] of [
+    ['tightened', lax, strict],
+    ['loosened', strict, lax],
+  ] as const) {
+    it(`takes it back after a late crash, if that deploy has ${how} the monitoring`, async () => {
+      const app = openApplication();
+      await rolledBackBelow('web:2', { ...web, ...first }, added, app);
+      app.moveClock(60_000);
+      app.wait();
+      app.endTask('web', 'FAILED');
+      assert.deepEqual(app.running(), ['web:1']);
+    });
+  }
 });
