@@ -1,7 +1,7 @@
 // Compares the routes before and after a change. A protection that a user ends gets a warning that names the site.
 
 import type { ServiceSpec, WebMatch, WebRoute } from '../domain/objects.ts';
-import { shortList } from '../lists.ts';
+import { groupBy, shortList } from '../lists.ts';
 import { limitsClients } from './access.ts';
 import { changedHandovers, changedIds, type Handover } from './changed-requests.ts';
 import { ingressOf, keepsDomainSettings, usesLabels } from './ingress.ts';
@@ -84,6 +84,22 @@ export function lostProtections(before: RouteTable, after: RouteTable): readonly
     ? []
     : ['there are too many routes to compare: skep ingress ls shows which sites are public'];
   return [...[...sites].map(([loss, names]) => `${loss} ${shortList([...names])}`), ...more];
+}
+
+/** Describes the requests that a rollback takes from a protected route. It names no service, which may be of another stack. */
+export function returnedRequests(from: RouteTable, to: RouteTable): readonly string[] {
+  const losses = changedHandovers(from, to).handovers.flatMap((handover) => {
+    const { before, after } = handover;
+    if (before.serviceId === after.serviceId || after.route.target === undefined) return [];
+    const kept = protectionsOf(after.route, after.match);
+    const lost = protectionsOf(before.route, before.match).filter((name) => !kept.includes(name));
+    const loss = `without the ${lost.join(' and ')}: ${kept.length === 0 ? 'everybody' : 'more clients'} can open`;
+    return lost.length === 0 ? [] : { loss, site: siteOf(handover) };
+  });
+  return [...groupBy(losses, ({ loss }) => loss)].map(
+    ([loss, same]) =>
+      `requests return to a service ${loss} ${shortList([...new Set(same.map(({ site }) => site))])}`,
+  );
 }
 
 export function refusalOf({ rules }: ServiceRoutes, { name, matches, refusal }: WebRoute): string {

@@ -43,7 +43,7 @@ import type { OutdatedCheck } from '../../rules/versions/outdated.ts';
 import { phaseOf } from '../../rules/versions/phase.ts';
 import { outcomeOfVersion, revisionChanges } from '../../rules/versions/service-revisions.ts';
 import { stopFirstVolume } from '../../rules/volumes/volume-places.ts';
-import { accessKeeperOf, withClosedInReason } from '../../rules/web/rollback-access.ts';
+import { accessKeeperOf, withSitesInReason } from '../../rules/web/rollback-access.ts';
 import { hasWebServer } from '../../store/core/manager-formats.ts';
 import type { Decide, DecisionContext, StoreView } from '../../store/store.ts';
 import { stoppedByManagers } from '../leaving.ts';
@@ -241,7 +241,7 @@ function withdraw({ pass, view, context, service }: ReleasePass, { failure, text
   const { nowMs } = context;
   const reason = `update rolled back: ${text}`;
   const withdrawn = withdrawRelease(service, { failure, reason }, nowMs, accessKeeperOf(view, service));
-  const next = withClosedInReason(view, withoutTakenClaims(view, service, withdrawn));
+  const next = withSitesInReason(view, withoutTakenClaims(view, service, withdrawn));
   const authorship = { nowMs, author: 'automatic rollback' };
   addChanges(pass, revisionChanges(view, service, next, authorship, 'failed'));
   return next;

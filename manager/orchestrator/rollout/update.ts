@@ -21,7 +21,7 @@ import { createOutdatedCheck, type OutdatedCheck } from '../../rules/versions/ou
 import { type ByPhase, phaseOf } from '../../rules/versions/phase.ts';
 import { revisionChanges } from '../../rules/versions/service-revisions.ts';
 import { oneNodeVolumes } from '../../rules/volumes/volume-places.ts';
-import { accessKeeperOf, withClosedInReason } from '../../rules/web/rollback-access.ts';
+import { accessKeeperOf, withSitesInReason } from '../../rules/web/rollback-access.ts';
 import { hostPortKeys } from '../../store/core/node-use.ts';
 import type { Decide, StoreView } from '../../store/store.ts';
 import { createDependencyCheck, type DependencyCheck, withDependents } from '../dependents.ts';
@@ -320,7 +320,7 @@ function applyFailureAction({ pass, view, context, service }: ServicePass, cause
   } else {
     const reason = `update rolled back: ${cause}`;
     const restored = takeBack(service, reason, context.nowMs, accessKeeperOf(view, service));
-    const next = withClosedInReason(view, withoutTakenClaims(view, service, restored));
+    const next = withSitesInReason(view, withoutTakenClaims(view, service, restored));
     put(pass, next);
     const authorship = { nowMs: context.nowMs, author: 'automatic rollback' };
     addChanges(pass, revisionChanges(view, service, next, authorship, 'failed'));

@@ -9,7 +9,7 @@ import { isReleasing } from '../../../lib/services/release.ts';
 import type { StoreView } from '../../store/store.ts';
 import { withoutTakenClaims } from '../versions/held-claims.ts';
 import { revisionChanges } from '../versions/service-revisions.ts';
-import { accessKeeperOf, withClosedInReason } from '../web/rollback-access.ts';
+import { accessKeeperOf, withSitesInReason } from '../web/rollback-access.ts';
 
 /** Returns the service with the reason for its wait, unless a release that is ending still has the status. */
 export function withWaitingStatus(service: Service, awaited: readonly string[], nowMs: number): Service {
@@ -97,7 +97,7 @@ export function beforeItsTurn(
     tasks.every(({ desiredState, restarts }) => desiredState === 'READY' && !restarts?.count);
   if (!canFallBack(service) || hasNeverRun) return undefined;
   const restored = takeBack(service, `update rolled back: ${reason}`, nowMs, accessKeeperOf(view, service));
-  const returning = withClosedInReason(view, withoutTakenClaims(view, service, restored));
+  const returning = withSitesInReason(view, withoutTakenClaims(view, service, restored));
   const next = jobOf(service.spec) !== undefined ? withoutTurn(returning) : returning;
   const revisions = revisionChanges(view, service, next, { nowMs, author: 'automatic rollback' }, 'untried');
   return [{ kind: 'put', object: next }, ...revisions];

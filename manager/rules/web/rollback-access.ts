@@ -15,6 +15,7 @@ import {
   withoutHosts,
 } from '../../../lib/ingress/mixed-routes.ts';
 import { hostsCovering } from '../../../lib/ingress/priorities.ts';
+import { returnedRequests } from '../../../lib/ingress/protection.ts';
 import { refusedOnlyIn, routeTable } from '../../../lib/ingress/route-table.ts';
 import { traefikLabelsOf } from '../../../lib/ingress/traefik-labels.ts';
 import {
@@ -37,7 +38,7 @@ import { historyOf } from '../versions/service-revisions.ts';
 import { closedPathsAfter, closedRoutesOf } from './closed-path-rules.ts';
 import { asIfStored, sitePastOf, webServicesOf } from './past-sites.ts';
 import { closedWarnings } from './route-warnings.ts';
-import { closedPathsOf, routesOf } from './web-routes.ts';
+import { closedPathsOf, routesOf, servedRoutesOf, webServicesAfter } from './web-routes.ts';
 
 function rollbackOf(view: StoreView, service: Service): Rollback {
   // The version that returns has served, so it would release closed paths at once.
@@ -291,15 +292,23 @@ export function requireKeptTogether(
   }
 }
 
-/** Adds to the reason of an automatic rollback the paths that it closes, and the first route of its stack that it breaks. */
-export function withClosedInReason(view: StoreView, restored: Service): Service {
+/** Adds to the reason of an automatic rollback what it closes and opens, and the first route of its stack that it breaks. */
+export function withSitesInReason(view: StoreView, restored: Service): Service {
   const changes = [{ kind: 'put', object: restored }] as const;
-  const closed = closedPathsAfter(view, changes).filter(
+  const paths = closedPathsAfter(view, changes);
+  const closed = paths.filter(
     (path) => !closedPathsOf(view).includes(path) && heirsOf(routesOf(view, changes), path).length > 0,
   );
   const broken = refusedOnlyIn(routesOf(view, changes), routesOf(view))
     .filter(({ service }) => view.servicesBy.named(service).some((one) => stackOf(one) === stackOf(restored)))
     .slice(0, 1)
     .map(({ service, route, refusal }) => `route ${route} of ${service} is no longer served: ${refusal}`);
-  return withReasons(restored, [...closedWarnings(view, closed), ...broken]);
+  const { spec } = view.services.get(restored.id) ?? restored;
+  const opened = isSameData(webSettingsOf(spec), webSettingsOf(restored.spec))
+    ? []
+    : returnedRequests(
+        servedRoutesOf(view),
+        servedRoutesOf(view, [...webServicesAfter(view, changes).values()], paths),
+      );
+  return withReasons(restored, [...closedWarnings(view, closed), ...broken, ...opened]);
 }

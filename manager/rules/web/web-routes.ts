@@ -152,8 +152,12 @@ export function guardedRoutesOf(view: StoreView): RouteTable {
   return withoutUnserved(view, servingRoutesOf(view));
 }
 
-/** Returns the routes that nodes get. */
-export function servedRoutesOf(view: StoreView): RouteTable {
-  const table = withKeptRoutes(servingTable, view.servicesBy.onWeb(), view.cluster?.spec.ingress);
-  return withClosedPaths(withoutUnserved(view, table), closedPathsOf(view));
+/** Returns the routes that nodes get, or would get with other services and closed paths. */
+export function servedRoutesOf(
+  view: StoreView,
+  services = view.servicesBy.onWeb(),
+  closed = closedPathsOf(view),
+): RouteTable {
+  const table = withKeptRoutes(servingTable, services, view.cluster?.spec.ingress);
+  return withClosedPaths(withoutUnserved(view, table), closed);
 }

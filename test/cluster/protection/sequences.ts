@@ -9,6 +9,7 @@ import {
   type Change,
   hasReached,
   isTerminal,
+  type Service,
   type WebCondition,
   type WebMatch,
 } from '../../../lib/domain/objects.ts';
@@ -211,6 +212,10 @@ interface Trial {
   readonly guarded: Map<Address, Owner>;
   /** The addresses that refuse the password of the guest, with the ID of their service. */
   readonly refusingGuest: Map<Address, string>;
+  /** The public addresses, with the ID of their service. */
+  readonly open: Map<Address, string>;
+  /** The state before the current command. */
+  start?: { readonly open: ReadonlyMap<Address, string>; readonly services: readonly Service[] };
   applied?: IngressState;
   /** The warnings about moves, which can end some commands later. */
   ofMoves: string;
@@ -238,6 +243,16 @@ function whyInexcusable(
   const isWider =
     now.match.host === before.match.host && pathOf(now.match).length < pathOf(before.match).length;
   return isWider && !isNamed ? 'by the removal of its route' : undefined;
+}
+
+/** Reports whether an automatic rollback has named an address that was public at the same service before the command. */
+function isAnnouncedReturn({ swarm, start }: Trial, address: Address, now: Owner | undefined): boolean {
+  if (now === undefined || start?.open.get(address) !== now.id) return false;
+  return start.services.some(({ id, specVersion }) => {
+    const service = swarm.store.view().services.get(id);
+    const reasons = service?.specVersion === specVersion ? [] : service?.updateStatus?.reason?.split('; ');
+    return reasons?.some((reason) => isAnnounced(reason, address));
+  });
 }
 
 async function visitAsGuest(
@@ -282,13 +297,18 @@ async function visitAll(trial: Trial, command: Command, warnings: string): Promi
     if (status === 200 && !isListedAsOpen(swarm.store.view(), address))
       faults.push(`${url} is public, which skep ingress ls does not show`);
     const before = guarded.get(address);
-    const isRequested = (opens !== undefined && before?.name === opens) || isAnnounced(announced, address);
+    const isRequested =
+      (opens !== undefined && before?.name === opens) ||
+      isAnnounced(announced, address) ||
+      isAnnouncedReturn(trial, address, owner);
     if (status === 200 && before !== undefined && owner !== undefined) {
       const fault =
         whyInexcusable(trial, command, before, owner) ?? (isRequested ? undefined : 'without a warning');
       if (fault === undefined) tally.opened++;
       else faults.push(`${url} of ${before.name} became public at ${owner.name} ${fault}`);
     }
+    if (status === 200 && owner !== undefined) trial.open.set(address, owner.id);
+    else trial.open.delete(address);
     if (owner?.route.isClosed) tally.closed++;
     if (address.scheme === 'https') faults.push(...(await visitAsGuest(trial, command, address, owner?.id)));
     // While a version starts, its new addresses have the guards of the previous one, which nobody has asked for.
@@ -314,11 +334,20 @@ export async function trySequence(
   const log: string[] = [];
   let faults: readonly string[] = [];
   await withWebSwarm({}, async (swarm) => {
-    const trial: Trial = { host, swarm, tally, guarded: new Map(), refusingGuest: new Map(), ofMoves: '' };
+    const trial: Trial = {
+      host,
+      swarm,
+      tally,
+      guarded: new Map(),
+      refusingGuest: new Map(),
+      open: new Map(),
+      ofMoves: '',
+    };
     for (const { words } of FIRST_COMMANDS) await swarm.skep(...words);
     await runControllers(swarm, newId, true);
     for (let step = 0, accepted = 0; accepted < length && step < 3 * length && faults.length === 0; step++) {
       const services = [...swarm.store.view().services.values()];
+      trial.start = { open: new Map(trial.open), services };
       const command = randomCommand(
         random,
         new Map(services.map(({ spec }) => [spec.name, Object.keys(spec.labels).sort()])),

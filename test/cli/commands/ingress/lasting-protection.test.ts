@@ -259,6 +259,38 @@ describe('the way back', () => {
       assert.match(statusOf(swarm, 'st_app')?.reason ?? '', /skep ingress release a\.test\/admin/);
     }));
 
+  const crash = 'service update -d --env-add CRASH=1 --update-failure-action rollback';
+  for (const [wide, path, ...lines] of [
+    ['a.test', '/public', `${crash} --domain-rm a.test/public app`],
+    ['*.w.test', '', `${crash} --domain-rm a.w.test app`, 'service rollback -d --to 2 app'],
+  ] as const)
+    it(`names the open address that it takes back from the protected ${wide}`, () =>
+      withWebSwarm({}, async (swarm) => {
+        const host = wide.replace('*', 'a');
+        await create(swarm, 'office', `--domain ${wide}:80 --domain-auth ${ANN}`);
+        await create(swarm, 'app', `--domain ${host}${path}:80`);
+        for (const line of lines) {
+          await settle(swarm, line);
+          assert.equal(answerTo(swarm, path || '/', host), 'app');
+          assert.equal(answerTo(swarm, '/', wide.replace('*', 'b')), `office ${ANN}`);
+          assert.equal(
+            statusOf(swarm, 'app')?.reason?.split('; ').at(-1),
+            `requests return to a service without the password: everybody can open ${host}${path}`,
+          );
+        }
+        await settle(swarm, `${crash} --domain-add c.test:80 app`);
+        assert.doesNotMatch(statusOf(swarm, 'app')?.reason ?? '', /can open/);
+      }));
+
+  it('names the address that it gives back to an open service', () =>
+    withWebSwarm({}, async (swarm) => {
+      await create(swarm, 'shop', '--domain a.test:80');
+      await create(swarm, 'app', `--domain b.test:80 --domain-auth ${ANN}`);
+      await settle(swarm, `${crash} --domain-add a.test:80,priority=1000 app`);
+      assert.equal(answerTo(swarm, '/'), 'shop');
+      assert.match(statusOf(swarm, 'app')?.reason ?? '', /everybody can open a\.test$/);
+    }));
+
   it('from a refused router for all hosts gives the sites back', () =>
     withWebSwarm({}, async (swarm) => {
       await create(swarm, 'shop', routerFlags('shop', 'Host(`a.test`)'));
