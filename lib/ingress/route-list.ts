@@ -133,10 +133,21 @@ function isUpgraded({ match, route }: Claim): boolean {
   return match.scheme === 'http' && route.steps.some(({ https }) => https !== undefined);
 }
 
+/** Reports whether plain requests reach the tasks as long as the host has no certificate. */
+function isUpgradedLater(claim: Claim): boolean {
+  const { target, steps } = claim.route;
+  return (
+    isUpgraded(claim) && target !== undefined && steps.every(({ https }) => https?.needsCertificate !== false)
+  );
+}
+
+const LATER_REDIRECT = 'redirects to HTTPS once it has a certificate';
+
 function noteOf(claim: Claim): string {
   const { steps, target } = claim.route;
   const otherHost = steps.find((step) => step.otherHost !== undefined)?.otherHost;
   if (otherHost !== undefined) return `redirects to ${otherHost}`;
+  if (isUpgradedLater(claim)) return LATER_REDIRECT;
   if (isUpgraded(claim)) return 'redirects to HTTPS';
   if (steps.some(({ maintenance }) => maintenance === true)) return 'maintenance page';
   if (target !== undefined) return '';
@@ -263,7 +274,12 @@ function joinSchemes(lines: readonly Line[]): readonly Line[] {
   const isTwin = (left: Line, right: Line) =>
     isSameData({ ...left, scheme: '', route: '' }, { ...right, scheme: '', route: '' });
   const plain = lines.filter(({ scheme }) => scheme === 'http');
-  const isImplied = (line: Line) => secure.length > 0 && line.note === 'redirects to HTTPS';
+  const isImplied = ({ note, reason, protection }: Line) =>
+    note === LATER_REDIRECT
+      ? secure.some(
+          (other) => reason !== '' || (other.reason === '' && isSameData(other.protection, protection)),
+        )
+      : secure.length > 0 && note === 'redirects to HTTPS';
   return [
     ...secure.map(
       (line): Line => (plain.some((other) => isTwin(line, other)) ? { ...line, scheme: 'http(s)' } : line),

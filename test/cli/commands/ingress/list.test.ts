@@ -19,6 +19,16 @@ async function lines({ run }: WebSwarm, ...flags: readonly string[]): Promise<re
 }
 
 describe('skep ingress ls', () => {
+  it('shows an open route that only gets the plain requests of a protected address', () =>
+    withWebSwarm({}, async (swarm) => {
+      const guarded = router('shop', SHOP, 'tls=true', 'middlewares=m');
+      await swarm.create('shop', ...routed(...guarded, `middlewares.m.basicauth.users=${USER}`));
+      await swarm.create('twin', ...routed(...router('twin', SHOP)));
+      assert.deepEqual(await lines(swarm, '--filter', 'protection=none'), [
+        'http://shop.test | twin | none | served: redirects to HTTPS once it has a certificate',
+      ]);
+    }));
+
   it('shows one line for each host and path, with its protection and certificate', () =>
     withWebSwarm({ m1: { dashboardAddress: '192.168.5.1:8443' } }, async (swarm) => {
       await swarm.skep('swarm', 'update', '--dashboard-domain', 'skep.test');
