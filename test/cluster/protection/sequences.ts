@@ -14,11 +14,13 @@ import {
   type WebMatch,
 } from '../../../lib/domain/objects.ts';
 import { movingRoutes } from '../../../lib/ingress/domain-moves.ts';
+import { isProtected } from '../../../lib/ingress/guards.ts';
 import { listRoutes } from '../../../lib/ingress/route-list.ts';
 import { isNameFor } from '../../../lib/ingress/site-certificates.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { CONTROLLERS } from '../../../manager/control-loop.ts';
 import { networkItems } from '../../../manager/dispatcher/core/assignment-set.ts';
+import { routesOf } from '../../../manager/rules/web/web-routes.ts';
 import type { StoreView } from '../../../manager/store/store.ts';
 import { type IngressHost, startIngressHost } from '../../agent/network/ingress/ingress-namespace.ts';
 import { type WebSwarm, withWebSwarm } from '../../cli/commands/ingress/web-swarm.ts';
@@ -312,9 +314,12 @@ async function visitAll(trial: Trial, command: Command, warnings: string): Promi
     if (owner?.route.isClosed) tally.closed++;
     if (address.scheme === 'https') faults.push(...(await visitAsGuest(trial, command, address, owner?.id)));
     // While a version starts, its new addresses have the guards of the previous one, which nobody has asked for.
+    // So has an open route that takes other requests from a protected one.
+    const defined = routesOf(swarm.store.view()).get(owner?.id ?? '')?.web.routes ?? [];
+    const isDefinedOpen = defined.some((route) => route.name === owner?.route.name && !isProtected(route));
     const isBorrowed =
       before === undefined &&
-      (earlier && ownerOf(earlier, address))?.id !== owner?.id &&
+      ((earlier && ownerOf(earlier, address))?.id !== owner?.id || isDefinedOpen) &&
       swarm.store.view().services.get(owner?.id ?? '')?.unproven === 'spec';
     if ((status === 401 || status === 403) && owner !== undefined && !isBorrowed) guarded.set(address, owner);
     else if (status === 200 || owner === undefined || hasMoved || isRequested) guarded.delete(address);
