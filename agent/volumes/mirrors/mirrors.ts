@@ -1,7 +1,7 @@
 // Keeps a node's copies of replicated volumes as the managers plan them. Each round looks at the devices, reports, and
 // takes at most one step for each device and one for its files. Without an answer, nothing changes.
 
-import type { MirrorReport, MirrorSupport } from '../../../lib/domain/objects.ts';
+import type { MirrorPlan, MirrorReport, MirrorSupport } from '../../../lib/domain/objects.ts';
 import { describeError } from '../../../lib/errors.ts';
 import { createListeners } from '../../../lib/listeners.ts';
 import { isSameData } from '../../../lib/same-data.ts';
@@ -35,6 +35,8 @@ const RETRY_MS = 2_000;
 const SLOW_RETRY_MS = 30_000;
 /** The time for writing what programs have not flushed, which a frozen device never does. */
 const UNMOUNT_MS = 30_000;
+/** A round waits no longer for the disk, because only its reports tell the managers that the disk hangs. */
+const DISK_WAIT_MS = 2_000;
 const HANGING_MS = 20_000;
 const EXPORT_RETRY_MS = 3_600_000;
 
@@ -57,6 +59,8 @@ interface Tended extends CopyState {
   /** False while a command of an earlier daemon, or one that timed out, may still change the device. */
   isSettled: boolean;
   saveProblem?: string | undefined;
+  /** The plan that is on its way to the disk. */
+  comingPlan?: MirrorPlan | undefined;
   agedAtMs?: number;
   /** The write that began at `agedAtMs` has not ended. */
   isAging?: boolean;
@@ -67,6 +71,8 @@ interface Tended extends CopyState {
 interface Tending extends MirrorsOptions {
   readonly copies: Map<string, Tended>;
   readonly wake: () => void;
+  /** The copies are being listed, or one is being added. */
+  isRootBusy: boolean;
 }
 
 function tended(record: CopyRecord): Tended {
@@ -74,14 +80,38 @@ function tended(record: CopyRecord): Tended {
   return { ...state, busy: new Map(), isSettled: false, pauses: new Map() };
 }
 
+/** Returns undefined if the work takes long. It then goes on by itself. */
+function unlessSlow<Result>({ clock }: Tending, work: Promise<Result>): Promise<Result | undefined> {
+  return new Promise((resolve, reject) => {
+    const cancel = clock.schedule(DISK_WAIT_MS, () => resolve(undefined));
+    void work.then(resolve, reject).finally(cancel);
+  });
+}
+
+/** Like {@link unlessSlow}, for the folder of all copies. Does nothing while earlier work there goes on. */
+function inRoot<Result>(tending: Tending, work: () => Promise<Result>): Promise<Result | undefined> {
+  if (tending.isRootBusy) return Promise.resolve(undefined);
+  tending.isRootBusy = true;
+  const free = (): void => {
+    tending.isRootBusy = false;
+  };
+  const ended = work();
+  ended.then(free, free);
+  // A node that has not read its disk yet must not report its copies as missing.
+  return tending.copies.size === 0 ? ended : unlessSlow(tending, ended);
+}
+
 /** Also finds the copies on a disk that was mounted late. */
-async function loadCopies({ folders, copies, log }: Tending): Promise<void> {
+async function loadCopies(tending: Tending): Promise<void> {
+  const { folders, copies, log } = tending;
   for (const [id, { isDeleted }] of copies) if (isDeleted) copies.delete(id);
-  const ids = await folders.ids().catch((thrown: unknown) => {
+  let ids: readonly string[] = [];
+  try {
+    ids = (await inRoot(tending, () => folders.ids())) ?? [];
+  } catch (thrown) {
     // The copies on a disk that has died still need their orders.
     if (copies.size === 0) throw thrown;
-    return [];
-  });
+  }
   for (const id of ids.filter((each) => !copies.has(each))) {
     const record = await folders.read(id).catch((thrown: unknown) => {
       log('debug', 'Cannot read a copy of a replicated volume.', { id, error: describeError(thrown) });
@@ -227,29 +257,42 @@ function needsLock(
   );
 }
 
+function warnOfPlan({ log }: Tending, { volume }: MirrorPlan, thrown: unknown): void {
+  log('warn', 'Cannot store the plan of a replicated volume.', { volume, error: describeError(thrown) });
+}
+
+async function storePlan(tending: Tending, copy: Tended, plan: MirrorPlan): Promise<void> {
+  copy.comingPlan = plan;
+  try {
+    await save(tending.folders, copy, { plan });
+    copy.saveProblem = undefined;
+    tending.wake();
+  } catch (thrown) {
+    copy.saveProblem = 'it cannot write to its disk';
+    warnOfPlan(tending, plan, thrown);
+  }
+  copy.comingPlan = undefined;
+}
+
 async function obey(tending: Tending, order: MirrorOrder, sight: CopySight | undefined): Promise<void> {
   const { copyId, plan, action } = order;
   const copy = tending.copies.get(copyId);
   if (copy === undefined)
-    return action === 'follow' && mayCreate(plan, copyId) ? addCopy(tending, order) : undefined;
+    return action === 'follow' && mayCreate(plan, copyId)
+      ? inRoot(tending, () => addCopy(tending, order))
+      : undefined;
   if (copy.isDeleted || plan.generation < copy.record.plan.generation) return;
   if (copy.lock !== undefined && !needsLock(tending, copy, order)) {
     copy.lock.end();
     copy.lock = undefined;
   }
-  if (plan.generation > copy.record.plan.generation && sight !== undefined) {
-    copy.saveProblem = 'it cannot write to its disk';
-    await save(tending.folders, copy, { plan }).catch((thrown: unknown) => {
-      // This step is safe under any plan, and the programs of a frozen device cannot end without it.
-      if (nextDeviceStep(order, factsOf(tending, copy, sight)) === 'evict')
-        beginSteps(tending, copy, order, sight);
-      throw thrown;
-    });
-    copy.saveProblem = undefined;
-    tending.wake();
-  }
   if (sight === undefined) return;
-  beginSteps(tending, copy, order, sight);
+  if (plan.generation > copy.record.plan.generation && copy.comingPlan === undefined)
+    await unlessSlow(tending, storePlan(tending, copy, plan));
+  const isStored = plan.generation === copy.record.plan.generation && copy.comingPlan === undefined;
+  // An eviction is safe under any plan, and the programs of a frozen device cannot end without it.
+  if (isStored || nextDeviceStep(order, factsOf(tending, copy, sight)) === 'evict')
+    beginSteps(tending, copy, order, sight);
   if (action === 'follow' && sight.device !== undefined) countMinute(tending, copy);
 }
 
@@ -279,16 +322,16 @@ async function tendOnce(
   for (const [id, copy] of tending.copies) {
     const sight = await look(tending, copy);
     sights.set(id, sight);
-    copies.push({ id, plan: copy.record.plan, ...(sight && { report: reportOf(tending, copy, sight) }) });
+    const plan = copy.comingPlan ?? copy.record.plan;
+    copies.push({ id, plan, ...(sight && { report: reportOf(tending, copy, sight) }) });
   }
   const timeoutMs = copies.length === 0 ? IDLE_CALL_TIMEOUT_MS : CALL_TIMEOUT_MS;
   const { orders } = await calls.syncMirrors({ sessionId, copies }, { timeoutMs });
   if (signal.aborted) return;
   for (const order of orders) {
-    await obey(tending, order, sights.get(order.copyId)).catch((thrown: unknown) => {
-      const fields = { volume: order.plan.volume, error: describeError(thrown) };
-      tending.log('warn', 'Cannot store the plan of a replicated volume.', fields);
-    });
+    await obey(tending, order, sights.get(order.copyId)).catch((thrown: unknown) =>
+      warnOfPlan(tending, order.plan, thrown),
+    );
   }
 }
 
@@ -318,7 +361,7 @@ export function startMirrors(options: MirrorsOptions) {
   const { drbd, clock, log } = options;
   const closing = new AbortController();
   const wakeup = createWakeup(closing.signal);
-  const tending: Tending = { ...options, copies: new Map(), wake: wakeup.wake };
+  const tending: Tending = { ...options, copies: new Map(), wake: wakeup.wake, isRootBusy: false };
   const listeners = createListeners<[]>();
   let session: VolumeBrokerSession | undefined;
   let support: MirrorSupport | undefined;
