@@ -1,14 +1,21 @@
 import { toCancellation } from '../../../lib/errors.ts';
 import { until } from '../../../platform/until.ts';
 import { absentSlots, MAX_RESTART_MS, pausedInstead } from '../../rules/volumes/other-slots.ts';
+import { whyLost } from '../../rules/volumes/volume-places.ts';
 import { servicesMounting } from '../../rules/volumes/volume-users.ts';
-import type { Store } from '../../store/store.ts';
+import type { Store, StoreView } from '../../store/store.ts';
 import type { VolumePart } from './core/coverage.ts';
 import { type StorageContext, step } from './storage-calls.ts';
 
 interface TurnOptions extends Pick<StorageContext, 'clock' | 'signal'> {
   readonly store: Pick<Store, 'view'> & { readonly watch: (listener: () => void) => () => void };
   readonly warnings: string[];
+}
+
+/** The replica of such a volume cannot start until a user acts. One that is held may be getting its data back. */
+function staysLost(view: StoreView, name: string): boolean {
+  const volume = view.volumes.get(name);
+  return volume !== undefined && volume.hold === undefined && whyLost(view, volume) !== undefined;
 }
 
 /**
@@ -30,7 +37,7 @@ export function createSlotTurns(
         part.name,
         parts.map(({ name }) => name),
       );
-    const isSettled = () => absent().every((name) => givenUp.has(name));
+    const isSettled = () => absent().every((name) => givenUp.has(name) || staysLost(store.view(), name));
     if (!isSettled()) report(step(`volume ${part.name}: waiting until the other replicas run`));
     await until(clock, isSettled, { watch: store.watch, timeoutMs: MAX_RESTART_MS, signal });
     if (signal.aborted) throw toCancellation(signal);

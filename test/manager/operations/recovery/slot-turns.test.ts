@@ -50,7 +50,7 @@ async function afterFirstCopy() {
   ends[0]?.();
   await setImmediate();
   assert.deepEqual(begun, ['stop data-1']);
-  return { begun, warnings, advance, runAgents };
+  return { swarm, begun, warnings, advance, runAgents };
 }
 
 describe('a backup of the swarm that stops replicas', () => {
@@ -58,6 +58,15 @@ describe('a backup of the swarm that stops replicas', () => {
     const { begun, runAgents } = await afterFirstCopy();
     await runAgents();
     assert.deepEqual(begun, ['stop data-1', 'stop data-2']);
+  });
+
+  it('does not wait for a replica whose volume is lost', async () => {
+    const { swarm, begun, warnings, runAgents } = await afterFirstCopy();
+    const id = swarm.plane.view.volumes.get('data-1')?.nodeId ?? assert.fail();
+    swarm.plane.apply([{ kind: 'remove', objectKind: 'node', id }]);
+    await runAgents();
+    assert.deepEqual(begun, ['stop data-1', 'pause data-2']);
+    assert.match(warnings.join(), /data-2: .*paused.*data-1/);
   });
 
   it('only pauses the next if the previous one does not return', async () => {
