@@ -20,6 +20,8 @@ import { hangThePrimary, returnFromImage } from './single-faults.ts';
 const SERVICE = 'bank';
 const GIBIBYTE = 1024 ** 3;
 const FAILOVER_LIMIT_MS = 60_000;
+/** One in so many seeds ends with a state that has gone back. */
+const SEEDS_PER_RESTORE = 10;
 
 interface Bank {
   readonly world: World;
@@ -87,8 +89,7 @@ function replicate({ world, sizeBytes }: Bank, name: string, copies: number): Pr
 }
 
 /** Does to one volume what a restore of the swarm's state does. */
-function goBack({ world, earlier }: Bank): Promise<boolean> {
-  const { id, mirror: old, nodeId } = world.inputs.chance.pick(earlier);
+function goBack({ world }: Bank, { id, mirror: old, nodeId }: Volume): Promise<boolean> {
   return world.shell.onLeader(`the state of ${id} goes back`, ({ store }) =>
     store.update(({ volumes }) => {
       const volume = volumes.get(id);
@@ -98,6 +99,19 @@ function goBack({ world, earlier }: Bank): Promise<boolean> {
       ];
     }),
   );
+}
+
+/** While there are faults, few mirrors have had two plans in use. At the end, most have. */
+async function forgetPlans(bank: Bank): Promise<void> {
+  const { world, earlier, ledgers } = bank;
+  for (const name of ledgers.keys()) {
+    const { id, generation = 0 } = world.view?.volumes.get(name)?.mirror?.plan ?? {};
+    const older = earlier.filter(
+      ({ mirror: { plan } = {} }) =>
+        plan?.stage === 'active' && plan.id === id && plan.generation < generation,
+    );
+    if (older.length > 0) await goBack(bank, world.inputs.chance.pick(older));
+  }
 }
 
 function commandsOf(bank: Bank): readonly Command[] {
@@ -127,7 +141,7 @@ function commandsOf(bank: Bank): readonly Command[] {
       1,
       () => changeNode(world.shell, bank.lastWriter || 'n2', (spec) => ({ ...spec, availability: 'drain' })),
     ],
-    [1, () => goBack(bank)],
+    [1, () => goBack(bank, chance.pick(bank.earlier))],
   ];
 }
 
@@ -278,9 +292,12 @@ export const MIRRORS: Feature = {
       },
       repair: () => repair(bank),
       unfinished: (view) => unfinished(bank, view),
-      calmCommands: chance.happens(0.6)
-        ? [() => chance.pick([loseThePrimary, hangThePrimary, returnFromImage])(bank)]
-        : [],
+      calmCommands: [
+        ...(chance.happens(0.6)
+          ? [() => chance.pick([loseThePrimary, hangThePrimary, returnFromImage])(bank)]
+          : []),
+        ...(world.plan.seed % SEEDS_PER_RESTORE === 0 ? [() => forgetPlans(bank)] : []),
+      ],
       counts: () => counts,
     };
   },
