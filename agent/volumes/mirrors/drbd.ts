@@ -39,6 +39,7 @@ const RUN_FOLDER = '/run/skep-mirrors';
 const DEVICE_TIMEOUT_MS = 60_000;
 const FILES_TIMEOUT_MS = HOUR_MS;
 const VERIFY_TIMEOUT_MS = 7 * 24 * HOUR_MS;
+const BUSY_WAIT_SECONDS = 10;
 const DRBD_MAJOR = 147;
 const MEBIBYTE = 1024 ** 2;
 
@@ -121,6 +122,19 @@ until has 'cs:(StandAlone|Unconfigured)'; do sleep 0.1; done`;
 /** Without its folder, a mount also ends in the containers that got it with a parent folder. */
 const UNMOUNT = `if is_mounted; then umount --no-canonicalize $lazy "$folder/mount"; fi
 [ ! -d "$folder/mount" ] || rmdir "$folder/mount" 2>/dev/null || mv "$folder/mount" "$folder/leftover.$$"`;
+
+/** Programs of the node, such as the one that measures volumes, keep the file system busy for a moment. */
+const DEMOTE = `deadline=$(($(cut -d. -f1 /proc/uptime) + ${BUSY_WAIT_SECONDS}))
+while is_mounted && ! error=$(umount --no-canonicalize "$folder/mount" 2>&1); do
+  if [ "$(cut -d. -f1 /proc/uptime)" -ge $deadline ]; then
+    pid=$(find /proc/[0-9]*/cwd /proc/[0-9]*/fd -lname "*/\${folder##*/}/mount*" -print -quit 2>/dev/null | cut -d/ -f3)
+    [ -z "$pid" ] || error="its folder is in use by $(cat "/proc/$pid/comm") (process $pid); end that first"
+    echo "$error" >&2; exit 1
+  fi
+  sleep 0.25
+done
+${UNMOUNT}
+drbdsetup secondary "$minor"`;
 
 /**
  * The programs are killed first: when the device is thawed, a waiting write that has reached the own disk succeeds,
@@ -270,7 +284,7 @@ export function createDrbd(host: DrbdHost, root: string) {
     format: (copy: Copy) => work(copy, FORMAT),
     mount: (copy: Copy) => work(copy, `${MOUNT}\n${FINISH_RESTORE}`),
     /** Unmounts an unused primary, and makes it a secondary. */
-    demote: (copy: Copy) => work(copy, `${UNMOUNT}\ndrbdsetup secondary "$minor"`),
+    demote: (copy: Copy) => work(copy, DEMOTE),
     grow: (copy: Copy, sizeBytes: number) => work(copy, GROW, sizesOf(sizeBytes)),
     /** Returns how full the mounted file system is, by its bytes or its inodes. */
     async usedPercent(copy: Copy): Promise<number> {

@@ -87,6 +87,15 @@ describe('real DRBD', () => {
     assert.ok((await bench.primary.drbd.usedPercent(COPY)) > 60);
   });
 
+  it('waits for a program that looks at its files, and names one that stays', async () => {
+    const { drbd } = bench.primary;
+    const { sh } = guestOf(bench.primary);
+    const pid = await sh(`cd ${FOLDER}/mount/data; sleep 600 >/dev/null 2>&1 & echo $!`);
+    await assert.rejects(drbd.demote(COPY), new RegExp(`is in use by sleep \\(process ${pid}\\)`));
+    await Promise.all([drbd.demote(COPY), setTimeout(3_000).then(() => sh(`kill ${pid}`))]);
+    assert.equal((await drbd.look(COPY)).device?.role, 'secondary');
+  });
+
   it('lets only the peer reach its port', async () => {
     const { primary, secondary } = bench;
     await primary.drbd.disconnect(COPY);
