@@ -4,6 +4,7 @@ import type { Change, Deploy, DeployPart, Node, ServiceSpec } from '../../../lib
 import { failedPrecondition, notFound, SkepError } from '../../../lib/errors.ts';
 import { chosenPortText, unexposedPortWarnings } from '../../../lib/ingress/default-port.ts';
 import { DEFAULT_PORT } from '../../../lib/ingress/domain.ts';
+import { claimedAddresses } from '../../../lib/ingress/ingress.ts';
 import { shortList } from '../../../lib/lists.ts';
 import { awaitedParts, hasChanges, hasEnded, isRemoval, isSameRun } from '../../../lib/services/deploys.ts';
 import { exposedPortsOf } from '../../../lib/services/exposed-ports.ts';
@@ -315,6 +316,22 @@ function requireFreeStorage(
   }
 }
 
+function claimsOf(spec: ServiceSpec | undefined): readonly string[] {
+  if (spec === undefined) return [];
+  const aliases = spec.task.networks.flatMap((network) => network.aliases.map((alias) => `alias ${alias}`));
+  return [...REFERENCES.port(spec), ...claimedAddresses(spec), ...storageOf(spec), ...aliases];
+}
+
+/** Returns the names of the services that the deploys created, and that have taken nothing from an earlier one. */
+function addedServices(view: StoreView, undone: readonly Deploy[]): readonly string[] {
+  const records = undone.flatMap(recordedServices);
+  const created = new Set(records.flatMap(({ name, change }) => (change === 'created' ? name : [])));
+  const earlier = new Set(records.flatMap(({ name, before }) => (created.has(name) ? [] : claimsOf(before))));
+  return [...created].filter((name) =>
+    view.servicesBy.named(name).some(({ spec }) => !claimsOf(spec).some((claim) => earlier.has(claim))),
+  );
+}
+
 export function fitsInEntry(view: StoreView, changes: readonly Change[]): boolean {
   const counted = countedChanges(changes);
   return (
@@ -359,7 +376,7 @@ export function automaticRollback(view: StoreView, context: RuleContext, failed:
     skipped,
     keptIds,
   };
-  for (;;) {
+  for (let refusals = 0; ; refusals++) {
     try {
       const { changes, result } = undoRule(view, { ...context, author: 'automatic rollback' }, undo);
       if (failed.scope === 'stack') requireFreeStorage(view, undo, result.deploy, changes);
@@ -369,9 +386,15 @@ export function automaticRollback(view: StoreView, context: RuleContext, failed:
     } catch (thrown) {
       if (!(thrown instanceof SkepError)) throw thrown;
       const key = thrown.subject?.toLowerCase();
-      if (key === undefined || skipped.has(key) || skipped.size >= MAX_REFUSED_SERVICES)
+      if (key === undefined || skipped.has(key) || refusals >= MAX_REFUSED_SERVICES)
         return staying(thrown.message);
       skipped.set(key, thrown.message);
+      const [refused] = view.servicesBy.named(key);
+      if (refused === undefined || refused.prunedUntilMs !== undefined) continue;
+      for (const name of addedServices(view, undone).filter((one) => !skipped.has(one.toLowerCase()))) {
+        skipped.set(name.toLowerCase(), undefined);
+        kept.add(`service ${name} stays, because ${refused.spec.name} cannot return and may need it`);
+      }
     }
   }
 }

@@ -45,7 +45,7 @@ import { outlastingPrune, requireFreeAfterPrune, withStackMoves } from '../stack
 import { fitInOneEntry } from '../stacks/stack-rules.ts';
 import { servicesOfStack, sortByDependencies } from '../stacks/stack-services.ts';
 import { withoutTakenClaims } from '../versions/held-claims.ts';
-import { requirePossibleRelease } from '../versions/release-checks.ts';
+import { requireKeptRelease } from '../versions/release-checks.ts';
 import { abortRelease, canAbort, contentWarnings } from '../versions/release-rules.ts';
 import { removedVolumeWarnings, returningSpec, rollBackTo } from '../versions/rollback-rules.ts';
 import { amendSpec, asFailed } from '../versions/service-revisions.ts';
@@ -276,8 +276,7 @@ function returnChanges(
   const target = { spec, isPrevious: hasFailed, undoneFiles: { ids: earlier.undoneFileIds }, movedPorts };
   if (keepsUnprovenUpdate(current, spec, earlier)) {
     const returning = returningSpec(view, current, { ...target, spec: withChecksOf(current, spec, earlier) });
-    // A volume that returns would give the update all traffic without the canary that it keeps.
-    if (spec.release === undefined) requirePossibleRelease(view, returning.spec);
+    requireKeptRelease(view, current, returning.spec);
     warnings.push(...returning.warnings);
     if (earlier.keepsLaterChange && undone.some(({ id }) => id === current.turn?.deployId))
       return updateTo(returning.spec, withoutTurn(current));

@@ -19,6 +19,15 @@ export function requirePossibleRelease(view: Pick<StoreView, 'volumes'>, spec: S
   );
 }
 
+/** Throws if `spec` brings back a volume, which would give an update all traffic without its canary. */
+export function requireKeptRelease(
+  view: Pick<StoreView, 'volumes'>,
+  current: Service,
+  spec: ServiceSpec,
+): void {
+  if (exclusiveVolume(view, current) === undefined) requirePossibleRelease(view, spec);
+}
+
 /** Warns that a stopped service will start with its previous version. */
 export function trialWarnings(service: Service): readonly string[] {
   const { name, mode, release, autoscale } = service.spec;

@@ -308,6 +308,39 @@ describe('a rollback below a later update that has not succeeded', () => {
     assert.equal(app.service('api').spec.task.container.image, 'web:1');
   });
 
+  for (const owner of ['deploy', 'update']) {
+    it(`leaves its new database to a service that stays for the canary of the ${owner}`, async () => {
+      const app = openApplication();
+      const [volumes, ports] = [{ data: {} }, ['8080:80']];
+      const withCanary = { ...web, deploy: { ...canary, replicas: 2 } };
+      const first = {
+        web: { ...web, volumes: ['data:/data'] },
+        api: { ...migrating, ports },
+        other: { ...withCanary, volumes: ['data:/data:ro'] },
+      };
+      await app.deploy({ services: first, volumes });
+      const services = {
+        ...first,
+        web: owner === 'deploy' ? withCanary : { ...web, deploy: { replicas: 2 } },
+        api: { ...migrating, image: 'api:slow' },
+        db: { image: 'db:1', depends_on: ['proxy'] },
+        proxy: { ...web, ports },
+      };
+      const { id } = (await app.deployBriefly({ services, volumes }, OR_BACK)) ?? assert.fail();
+      app.moveClock(210_000);
+      const { release = assert.fail(), update } = app.service('other').spec;
+      const spec = { ...withImage(app.service('web').spec, 'web:2'), release, update };
+      const request = { reference: 'app_web', version: 0, rollback: false, spec };
+      app.ask((view, by) => withDeploy(view, by, updateServiceRule(view, by, request), { action: 'deploy' }));
+      app.wait();
+      app.wait();
+      assert.equal(app.stateOf(app.view.deploys.get(id)?.rollbackId ?? assert.fail()), 'failed');
+      const names = [...app.view.services.values()].map((service) => service.spec.name);
+      assert.deepEqual(names.sort(), ['app_api', 'app_api.deploy', 'app_db', 'app_other', 'app_web']);
+      assert.equal(app.service('api').spec.endpoint.ports.length, 1);
+    });
+  }
+
   const strict = { deploy: { update_config: { monitor: '200s', failure_action: 'rollback' } } };
   const lax = {
     deploy: { update_config: { monitor: '100s', failure_action: 'continue', max_failure_ratio: 1 } },
