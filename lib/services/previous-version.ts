@@ -16,7 +16,10 @@ import {
   withSecretsOf,
 } from './file-versions.ts';
 import { keptProtections, portsDuringUpdate, withProtectionOf } from './port-restrictions.ts';
+import { replicasOf } from './service-mode.ts';
+import { commonSources } from './task-volumes.ts';
 import { asReturned } from './version-history.ts';
+import { hasOneTask } from './volume-mounts.ts';
 
 /*
  * The previous version of a service is the one that it returns to, and that new tasks get while the current one may not
@@ -82,7 +85,17 @@ export function previousAfterChange(service: Service, next: ServiceSpec): Servic
   const changed = withChanges({ ...previousSpec, task }, sharedOf(spec), sharedOf(next), {
     keyOf: settingKeyOf,
   });
-  return isSameData(changed, previousSpec) ? previousSpec : changed;
+  const kept: ServiceSpec = addsWriters(previousSpec, changed, next)
+    ? { ...changed, mode: { kind: 'replicated', replicas: 1 } }
+    : changed;
+  return isSameData(kept, previousSpec) ? previousSpec : kept;
+}
+
+/** Who scales a version without a volume does not ask for several tasks on that volume. */
+function addsWriters(previous: ServiceSpec, changed: ServiceSpec, next: ServiceSpec): boolean {
+  if (!hasOneTask(previous) || replicasOf(changed.mode) <= 1) return false;
+  const shared = commonSources(next.task);
+  return commonSources(previous.task).some((source) => !shared.includes(source));
 }
 
 /**

@@ -4,6 +4,7 @@ import type {
   ReleaseNumbers,
   ReleasePolicy,
   Service,
+  ServiceMode,
   Task,
 } from '../domain/objects.ts';
 import type { AccessKeeper } from '../ingress/kept-access.ts';
@@ -82,14 +83,18 @@ export function withNextStep(release: Release, nowMs: number, toEnd = false): Re
 /** Withdraws a release: the old version keeps the current number of replicas, and gets all the traffic at once. */
 export function withdrawRelease(
   service: Service,
-  { failure, reason }: { readonly failure: ReleaseFailure; readonly reason: string },
+  {
+    failure,
+    reason,
+    mode,
+  }: { readonly failure: ReleaseFailure; readonly reason: string; readonly mode: ServiceMode },
   nowMs: number,
   keepAccess: AccessKeeper,
 ): Service {
   const { release, spec, ...others } = takeBack(service, reason, nowMs, keepAccess);
   return {
     ...others,
-    spec: { ...spec, mode: service.spec.mode },
+    spec: { ...spec, mode },
     ...(release === undefined
       ? {}
       : { release: { ...release, state: 'withdrawing', sinceMs: nowMs, share: 0, failure } }),

@@ -14,6 +14,7 @@ import { addValue, type Multimap } from '../lists.ts';
 import { requireVolumeName } from '../text/names.ts';
 import { maxReplicasOf } from './autoscale.ts';
 import { isPerNode } from './service-mode.ts';
+import { mountsOf } from './sidecars.ts';
 import { expandTemplate } from './task-template.ts';
 import {
   hasOneTask,
@@ -98,6 +99,14 @@ export function mountsVolume(mounter: Mounter, name: string): boolean {
 /** Returns the mounts that give each slot a volume of its own. */
 export function slotMounts(spec: TaskSpec): readonly VolumeMount[] {
   return namedMounts(spec).filter(({ source }) => namingOf(source) === 'slot');
+}
+
+/** Returns the volumes and paths to which the tasks of different slots would all write. */
+export function commonSources(spec: TaskSpec): readonly string[] {
+  return mountsOf(spec).flatMap((mount) => {
+    if (mount.kind === 'tmpfs' || mount.readOnly || mount.source === '') return [];
+    return ['slot', 'task'].includes(namingOf(mount.source)) ? [] : mount.source;
+  });
 }
 
 export function isFolder({ mount }: TaskVolume): boolean {

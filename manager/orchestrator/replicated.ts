@@ -15,7 +15,7 @@ import { createPass, isFull, type Pass, put, type ServicePass, servicesToCheck, 
 import { firstDesiredState } from './promotion.ts';
 import { lanesOf } from './rollout/lanes.ts';
 import { isPaused } from './rollout/update-progress.ts';
-import { versionToStart } from './rollout/version-to-start.ts';
+import { roomForVersion, versionToStart } from './rollout/version-to-start.ts';
 import {
   createTask,
   groupSlots,
@@ -109,8 +109,8 @@ function fillSlots(
     ...freeNumbers(taken, missing - refilled.length - withData.length),
   ];
   const taskVersion = versionToStart(view, service);
-  if (taskVersion === undefined) return;
-  for (const number of numbers) {
+  if (taskVersion === undefined || numbers.length === 0) return;
+  for (const number of numbers.slice(0, roomForVersion(view, service, taskVersion, keptSlots))) {
     if (isFull(pass)) return;
     const desiredState = firstDesiredState(view, slots.get(number)?.all ?? []);
     const request = { service, slot: number, nodeId: '', desiredState, mustListen: awaitsPorts, taskVersion };

@@ -2,6 +2,7 @@ import type { Service, Task } from '../../../lib/domain/objects.ts';
 import { hasReached, isWanted } from '../../../lib/domain/objects.ts';
 import { specBefore } from '../../../lib/services/previous-version.ts';
 import { isOfRelease, newTasksOf } from '../../../lib/services/release.ts';
+import { modeOfOldVersion } from '../../rules/versions/only-writer.ts';
 import { phaseOf } from '../../rules/versions/phase.ts';
 import type { StoreView } from '../../store/store.ts';
 
@@ -37,7 +38,10 @@ export function lanesOf(view: StoreView, service: Service): readonly Lane[] {
   if (release.state === 'finishing') return [newLane];
   if (release.state === 'withdrawing') return [];
   const { task } = specBefore(service);
-  const oldLane = laneOf(oldTasks, { spec: { ...spec, task }, specVersion: release.newVersion - 1 });
+  const oldLane = laneOf(oldTasks, {
+    spec: { ...spec, task, mode: modeOfOldVersion(view, service) },
+    specVersion: release.newVersion - 1,
+  });
   // When a service wakes up, the old version goes first. Otherwise the new one could get all waiting requests.
   const isWaking =
     release.share > 0 && release.share < 100 && !newTasks.some(isWanted) && isOnlyStarting(oldTasks);

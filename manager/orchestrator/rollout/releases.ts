@@ -39,6 +39,7 @@ import {
 import { endedByItself, mayRestart } from '../../../lib/services/restart-rule.ts';
 import { replicasOf } from '../../../lib/services/service-mode.ts';
 import { withoutTakenClaims } from '../../rules/versions/held-claims.ts';
+import { modeOfOldVersion } from '../../rules/versions/only-writer.ts';
 import type { OutdatedCheck } from '../../rules/versions/outdated.ts';
 import { phaseOf } from '../../rules/versions/phase.ts';
 import { outcomeOfVersion, revisionChanges } from '../../rules/versions/service-revisions.ts';
@@ -240,7 +241,8 @@ function isOverdue({ pass, context, service, release }: ReleasePass, tasks: read
 function withdraw({ pass, view, context, service }: ReleasePass, { failure, text }: Failure): Service {
   const { nowMs } = context;
   const reason = `update rolled back: ${text}`;
-  const withdrawn = withdrawRelease(service, { failure, reason }, nowMs, accessKeeperOf(view, service));
+  const mode = modeOfOldVersion(view, service);
+  const withdrawn = withdrawRelease(service, { failure, reason, mode }, nowMs, accessKeeperOf(view, service));
   const next = withSitesInReason(view, withoutTakenClaims(view, service, withdrawn));
   const authorship = { nowMs, author: 'automatic rollback' };
   addChanges(pass, revisionChanges(view, service, next, authorship, 'failed'));

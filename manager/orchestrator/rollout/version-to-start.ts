@@ -3,10 +3,12 @@ import { jobOf } from '../../../lib/schedules/schedule.ts';
 import { awaitsRun, type ServicesAndTasks } from '../../../lib/services/dependencies.ts';
 import { isSameTaskButForContents, withSecretsOf } from '../../../lib/services/file-versions.ts';
 import { canFallBack, specBefore } from '../../../lib/services/previous-version.ts';
+import { commonSources } from '../../../lib/services/task-volumes.ts';
 import { knownVersion } from '../../../lib/services/version-history.ts';
+import { sourcesOfOnlyWriter } from '../../rules/versions/only-writer.ts';
 import { phaseOf } from '../../rules/versions/phase.ts';
 import type { StoreView } from '../../store/store.ts';
-import type { TaskVersion } from '../slots.ts';
+import type { Slot, TaskVersion } from '../slots.ts';
 
 /**
  * Returns the version for a task that fills an empty slot. A version that has failed, or has yet to pass its command or
@@ -33,6 +35,21 @@ export function versionToStart(view: ServicesAndTasks, service: Service): TaskVe
     case 'command-failed':
       return versionWhileHeldBack(view, service);
   }
+}
+
+/** Returns how many empty slots the version may fill. The others wait for the current version. */
+export function roomForVersion(
+  view: StoreView,
+  service: Service,
+  version: TaskVersion,
+  filled: readonly Slot[],
+): number {
+  const sources = sourcesOfOnlyWriter(view, service, version.spec);
+  if (sources.length === 0) return Number.POSITIVE_INFINITY;
+  const writes = ({ spec }: Task) => commonSources(spec).some((source) => sources.includes(source));
+  return filled.some(({ wanted, tasks }) => (wanted.length > 0 ? wanted : tasks.slice(-1)).some(writes))
+    ? 0
+    : 1;
 }
 
 function previousVersion(service: Service): TaskVersion {

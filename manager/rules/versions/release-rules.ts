@@ -11,6 +11,7 @@ import { findService } from '../find.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
 import { accessKeeperOf, keptAccessWarnings } from '../web/rollback-access.ts';
 import { withoutTakenClaims } from './held-claims.ts';
+import { modeOfOldVersion } from './only-writer.ts';
 import { phaseOf } from './phase.ts';
 import { isUnproven, revisionChanges } from './service-revisions.ts';
 
@@ -79,7 +80,7 @@ export function abortRelease(
   const reason = 'update rolled back: aborted by a user';
   const withdrawn = withdrawRelease(
     service,
-    { failure: { cause: 'aborted' }, reason },
+    { failure: { cause: 'aborted' }, reason, mode: modeOfOldVersion(view, service) },
     nowMs,
     accessKeeperOf(view, service),
   );

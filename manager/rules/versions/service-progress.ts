@@ -15,6 +15,7 @@ import { groupBy, shortList } from '../../../lib/lists.ts';
 import { nodeMatches, parseConstraints } from '../../../lib/placement/placement.ts';
 import { createPlacementCheck } from '../../../lib/placement/placement-check.ts';
 import { scheduleOf } from '../../../lib/schedules/schedule.ts';
+import { awaitsRun } from '../../../lib/services/dependencies.ts';
 import { noPlatformReason } from '../../../lib/services/image-platforms.ts';
 import { keepsChanges } from '../../../lib/services/kept-changes.ts';
 import { canFallBack } from '../../../lib/services/previous-version.ts';
@@ -26,6 +27,7 @@ import type { ProgressQuestion, ServiceProgress, SlotProgress } from '../../../p
 import type { StoreView } from '../../store/store.ts';
 import { withWaitingReason } from '../services/dependency-rules.ts';
 import { earlierRunReason } from './earlier-run.ts';
+import { sourcesOfOnlyWriter } from './only-writer.ts';
 import { createOutdatedCheck, type OutdatedCheck } from './outdated.ts';
 import { phaseOf } from './phase.ts';
 import { revisionsOf, triedSpecs } from './service-revisions.ts';
@@ -40,6 +42,8 @@ export interface Observation {
   readonly isOutdated: OutdatedCheck;
   /** True when another change has replaced the version that the operation asked for. */
   readonly isReplaced?: boolean;
+  /** Why the previous version fills only one slot. */
+  readonly vacancyReason?: string | undefined;
 }
 
 /** The progress of a slot, with its failed task if that task will not be restarted. */
@@ -60,19 +64,44 @@ export function progressOfServices(
     const tasks = [...view.tasksOfService(service.id)].map(withWaitingReason(view));
     const isOutdated = createOutdatedCheck(view, service, placement);
     const isReplaced = wasReplaced(view, service, question);
-    const progress = assessProgress({ question, service, tasks, nodes, isOutdated, isReplaced });
+    const vacancyReason = vacancyReasonOf(view, service);
+    const progress = assessProgress({
+      question,
+      service,
+      tasks,
+      nodes,
+      isOutdated,
+      isReplaced,
+      vacancyReason,
+    });
     if (view.deploys.get(service.turn?.deployId ?? '')?.state === 'awaiting-promotion')
-      return behindPromotion(progress, tasks);
+      return behindPromotion(progress, tasks, vacancyReason !== undefined);
     return { ...progress, note: earlierRunReason(view, service) ?? progress.note };
   });
 }
 
+function vacancyReasonOf(view: StoreView, service: Service): string | undefined {
+  const { spec, previousSpec = spec } = service;
+  const { kind } = phaseOf(service);
+  const isHeld =
+    kind === 'updating'
+      ? awaitsRun(view, service)
+      : kind === 'preparing' || kind === 'command-failed' || kind === 'paused';
+  if (!isHeld || spec.mode.kind !== 'replicated' || spec.mode.replicas <= 1) return undefined;
+  const [source] = sourcesOfOnlyWriter(view, service, previousSpec.task);
+  return source && `waiting for the new version: only one task of the previous one may write to ${source}`;
+}
+
 /** Only a user ends the wait for a promotion, so the service has settled once its old version has its tasks. */
-function behindPromotion(progress: ServiceProgress, tasks: readonly Task[]): ServiceProgress {
+function behindPromotion(
+  progress: ServiceProgress,
+  tasks: readonly Task[],
+  staysAlone: boolean,
+): ServiceProgress {
   if (progress.outcome !== 'waiting') return progress;
   const running = tasks.filter((task) => isWanted(task) && task.status.state === 'RUNNING').length;
   const note = `${progress.note}; the deploy waits for skep service promote`;
-  const isSettled = running === progress.desired;
+  const isSettled = running === progress.desired || (staysAlone && running > 0);
   return isSettled ? { ...progress, note, running, outcome: 'settled' } : { ...progress, note };
 }
 
@@ -139,7 +168,8 @@ function slotProgress(label: string, slotTasks: readonly Task[], observation: Ob
   const wanted = slotTasks.filter(isWanted);
   const last = finalTaskOf(slotTasks);
   const task = last ?? wanted.find((candidate) => !isOutdated(candidate)) ?? wanted[0];
-  if (task === undefined) return { label, state: 'NEW', reason: '', done: false };
+  if (task === undefined)
+    return { label, state: 'NEW', reason: observation.vacancyReason ?? '', done: false };
   const { state } = task.status;
   if (isOutdated(task)) return { label, state, reason: 'waiting to be updated', done: false };
   if (last !== undefined && state !== 'COMPLETE') {
