@@ -1,11 +1,11 @@
-import type { Service, ServiceSpec } from '../domain/objects.ts';
+import type { Service, ServiceSpec, TaskSpec } from '../domain/objects.ts';
 import type { AccessKeeper } from '../ingress/kept-access.ts';
 import { keptAccess } from '../ingress/kept-access.ts';
 import { withoutConstraints } from '../placement/placement.ts';
 import { isSameData } from '../same-data.ts';
 import { isRecord } from '../text/json-fields.ts';
 import { withChanges } from '../with-changes.ts';
-import { withStateOf } from './autoscale.ts';
+import { maxReplicasOf, withStateOf } from './autoscale.ts';
 import { isHeldBack, withoutCommands } from './deploy-commands.ts';
 import {
   isSameButForContents,
@@ -69,7 +69,11 @@ export function settingKeyOf(item: unknown): string {
  * changes meanwhile is no part of that update, and must not be taken back with it: new content of a secret or config,
  * a password for a domain, the number of replicas.
  */
-export function previousAfterChange(service: Service, next: ServiceSpec): ServiceSpec {
+export function previousAfterChange(
+  service: Service,
+  next: ServiceSpec,
+  history: SpecHistory = () => [],
+): ServiceSpec {
   const { spec, previousSpec = spec } = service;
   if (!isSameTaskButForContents(spec.task, next.task)) {
     const keepsContents =
@@ -85,10 +89,20 @@ export function previousAfterChange(service: Service, next: ServiceSpec): Servic
   const changed = withChanges({ ...previousSpec, task }, sharedOf(spec), sharedOf(next), {
     keyOf: settingKeyOf,
   });
-  const kept: ServiceSpec = addsWriters(previousSpec, changed, next)
-    ? { ...changed, mode: { kind: 'replicated', replicas: 1 } }
-    : changed;
+  const kept: ServiceSpec =
+    addsWriters(previousSpec, changed, next) && !hadSeveralTasks(history(), previousSpec.task)
+      ? { ...changed, mode: { kind: 'replicated', replicas: 1 } }
+      : changed;
   return isSameData(kept, previousSpec) ? previousSpec : kept;
+}
+
+/** Returns the stored specifications of a service, newest first. */
+export type SpecHistory = () => readonly ServiceSpec[];
+
+/** Reports whether a version had several replicas when it was last the current one, and not stopped. */
+export function hadSeveralTasks(history: readonly ServiceSpec[], task: TaskSpec): boolean {
+  const last = history.find((spec) => maxReplicasOf(spec) > 0 && isSameTaskButForContents(spec.task, task));
+  return last !== undefined && maxReplicasOf(last) > 1;
 }
 
 /** Who scales a version without a volume does not ask for several tasks on that volume. */

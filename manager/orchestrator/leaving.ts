@@ -21,7 +21,7 @@ import { arrivingVolume, volumeElsewhere, volumeHere } from '../rules/volumes/vo
 import type { StoreView } from '../store/store.ts';
 import type { DependencyCheck } from './dependents.ts';
 import { type Pass, put, type ServicePass, waitsUntil } from './pass.ts';
-import { canStart, isPrepared, startsBeside } from './rollout/succession.ts';
+import { canStart, isPrepared, versionStartsBeside } from './rollout/succession.ts';
 import { createdAtMsOf, isRunning, type Slot, shutDown } from './slots.ts';
 
 /**
@@ -250,7 +250,7 @@ export function holdBack(
   successor: Task,
   others: readonly Task[],
 ): void {
-  if (startsBeside(view, service, others)) put(pass, shutDown(successor));
+  if (versionStartsBeside(view, service, successor, others)) put(pass, shutDown(successor));
   else reportBudgetWait(pass, service, successor);
 }
 

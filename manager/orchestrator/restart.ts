@@ -34,7 +34,7 @@ import {
 import { createPass, existingServices, isFull, put, type ServicePass, toDecision, wakeAt } from './pass.ts';
 import { firstDesiredState, isPortOrAddressTaken, promotionAtMs } from './promotion.ts';
 import { lanesOf } from './rollout/lanes.ts';
-import { isPrepared, startsBeside, wasPrepared } from './rollout/succession.ts';
+import { isPrepared, versionStartsBeside, wasPrepared } from './rollout/succession.ts';
 import { isUpdating } from './rollout/update-progress.ts';
 import {
   createTask,
@@ -210,7 +210,11 @@ function replacement(
   // The old version continues until the new one is ready.
   const isOldVersion = isOutdated(replaced) && others.some((task) => !isOutdated(task));
   const isRebalanced = others.some((task) => moves.departureOf(task)?.cause === 'rebalance');
-  const inPlace = others.length > 0 && !isOldVersion && !isRebalanced && !startsBeside(view, service, others);
+  const inPlace =
+    others.length > 0 &&
+    !isOldVersion &&
+    !isRebalanced &&
+    !versionStartsBeside(view, service, replaced, others);
   const mustWait = inPlace || startNotBeforeMs !== undefined;
   return createTask(
     {

@@ -2,7 +2,7 @@ import type { Service, Task } from '../../../lib/domain/objects.ts';
 import { hasReached, isWanted } from '../../../lib/domain/objects.ts';
 import { specBefore } from '../../../lib/services/previous-version.ts';
 import { isOfRelease, newTasksOf } from '../../../lib/services/release.ts';
-import { modeOfOldVersion } from '../../rules/versions/only-writer.ts';
+import { modeOfOldTasks } from '../../rules/versions/only-writer.ts';
 import { phaseOf } from '../../rules/versions/phase.ts';
 import type { StoreView } from '../../store/store.ts';
 
@@ -39,7 +39,7 @@ export function lanesOf(view: StoreView, service: Service): readonly Lane[] {
   if (release.state === 'withdrawing') return [];
   const { task } = specBefore(service);
   const oldLane = laneOf(oldTasks, {
-    spec: { ...spec, task, mode: modeOfOldVersion(view, service) },
+    spec: { ...spec, task, mode: modeOfOldTasks(view, service, oldTasks) },
     specVersion: release.newVersion - 1,
   });
   // When a service wakes up, the old version goes first. Otherwise the new one could get all waiting requests.

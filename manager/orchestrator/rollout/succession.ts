@@ -1,6 +1,8 @@
 import { hasDiskFault } from '../../../lib/cluster/nodes.ts';
 import { hasReached, isTerminal, type Node, type Service, type Task } from '../../../lib/domain/objects.ts';
-import type { OutdatedCheck } from '../../rules/versions/outdated.ts';
+import { slotMounts } from '../../../lib/services/task-volumes.ts';
+import { sourcesOfOnlyWriter } from '../../rules/versions/only-writer.ts';
+import { differsBeyondConstraints, type OutdatedCheck } from '../../rules/versions/outdated.ts';
 import { arrivingVolume, stopFirstVolume } from '../../rules/volumes/volume-places.ts';
 import type { StoreView } from '../../store/store.ts';
 import { isRunning } from '../slots.ts';
@@ -45,6 +47,23 @@ export function startsBeside(
     stopFirstVolume(view, service) === undefined &&
     others.every((task) => arrivingVolume(view, task) === undefined)
   );
+}
+
+/** Like {@link startsBeside}, for a task of any version. An earlier one that writes alone also keeps its own order. */
+export function versionStartsBeside(
+  view: StoreView,
+  service: Service,
+  task: Task,
+  others: readonly Task[],
+): boolean {
+  if (!startsBeside(view, service, others)) return false;
+  // The lane of a release shows only one of the service's versions.
+  const stored = view.services.get(service.id) ?? service;
+  if (!differsBeyondConstraints(stored, task)) return true;
+  if (slotMounts(task.spec).length === 0 && sourcesOfOnlyWriter(view, stored, task.spec).length === 0)
+    return true;
+  const spec = { ...(stored.previousSpec ?? stored.spec), task: task.spec };
+  return startsBeside(view, { ...service, spec }, others);
 }
 
 export interface SuccessionRules {

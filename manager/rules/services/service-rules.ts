@@ -41,7 +41,7 @@ import { withPortLabels } from '../networks/port-labels.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
 import { withEndedSlots } from '../versions/ended-slots.ts';
 import { rollBack } from '../versions/rollback-rules.ts';
-import { replaceSpec, triedSpecs } from '../versions/service-revisions.ts';
+import { historyOf, replaceSpec, triedSpecs } from '../versions/service-revisions.ts';
 import { withDefaultPorts, withoutIdleFields } from '../web/domain-defaults.ts';
 import { withMoves } from '../web/domain-moves.ts';
 import { completeIngress } from '../web/ingress-rules.ts';
@@ -266,7 +266,7 @@ function changeService(
     }
     return storeService(view, context, service, { service: next, warnings });
   }
-  const replaced = replaceSpec(withoutStaleLookups(service, spec), spec);
+  const replaced = replaceSpec(withoutStaleLookups(service, spec), spec, () => historyOf(view, service.id));
   const next = withAnsweredPlatforms(
     view,
     withHistory(replaced, service, view.tasksOfService(service.id)),

@@ -1,6 +1,14 @@
-import type { Service, ServiceMode, ServiceSpec, TaskSpec } from '../../../lib/domain/objects.ts';
+import {
+  isWanted,
+  type Service,
+  type ServiceMode,
+  type Task,
+  type TaskSpec,
+} from '../../../lib/domain/objects.ts';
 import { maxReplicasOf } from '../../../lib/services/autoscale.ts';
 import { isSameTaskButForContents, isSameTaskSpec } from '../../../lib/services/file-versions.ts';
+import { hadSeveralTasks } from '../../../lib/services/previous-version.ts';
+import { isOfRelease } from '../../../lib/services/release.ts';
 import { commonSources } from '../../../lib/services/task-volumes.ts';
 import type { StoreView } from '../../store/store.ts';
 import { historyOf } from './service-revisions.ts';
@@ -9,21 +17,32 @@ import { historyOf } from './service-revisions.ts';
  * Returns the volumes and paths that an earlier version wrote to with its only replica. If there are any, it must not
  * get the replicas that were asked for the current version.
  */
-export function sourcesOfOnlyWriter(view: StoreView, service: Service, earlier: TaskSpec): readonly string[] {
+export function sourcesOfOnlyWriter(
+  view: Pick<StoreView, 'volumes' | 'revisionsOfService'>,
+  service: Service,
+  earlier: TaskSpec,
+): readonly string[] {
   const { id, spec, previousSpec } = service;
   if (previousSpec === undefined || maxReplicasOf(previousSpec) > 1) return [];
   const sources = commonSources(earlier).filter((name) => view.volumes.get(name)?.spec.scope !== 'each-node');
   if (sources.length === 0 || isSameTaskSpec(earlier, spec.task)) return [];
-  const hadTasks = (one: ServiceSpec) =>
-    maxReplicasOf(one) > 0 && isSameTaskButForContents(one.task, earlier);
-  const beforeStop = maxReplicasOf(previousSpec) === 0 ? historyOf(view, id).find(hadTasks) : undefined;
-  return maxReplicasOf(beforeStop ?? previousSpec) > 1 ? [] : sources;
+  return maxReplicasOf(previousSpec) === 0 && hadSeveralTasks(historyOf(view, id), earlier) ? [] : sources;
 }
 
-/** Returns the replicas of the old version during a release, which it keeps if that is withdrawn. */
-export function modeOfOldVersion(view: StoreView, service: Service): ServiceMode {
+/** Returns the replicas of the old side of a release. An only writer gets no more slots than `tasks` already have. */
+export function modeOfOldTasks(view: StoreView, service: Service, tasks: readonly Task[]): ServiceMode {
   const { spec, previousSpec = spec } = service;
   const { mode } = spec;
   if (mode.kind !== 'replicated' || mode.replicas <= 1) return mode;
-  return sourcesOfOnlyWriter(view, service, previousSpec.task).length > 0 ? { ...mode, replicas: 1 } : mode;
+  if (sourcesOfOnlyWriter(view, service, previousSpec.task).length === 0) return mode;
+  const slots = new Set(tasks.filter(isWanted).map(({ slot }) => slot));
+  return { ...mode, replicas: Math.min(mode.replicas, Math.max(1, slots.size)) };
+}
+
+/** Returns the replicas that the old version keeps if its release is withdrawn. */
+export function modeOfOldVersion(view: StoreView, service: Service): ServiceMode {
+  const { id, spec, previousSpec = spec, release } = service;
+  const isOld = (task: Task) =>
+    !(release && isOfRelease(release, task)) && isSameTaskButForContents(task.spec, previousSpec.task);
+  return modeOfOldTasks(view, service, view.tasksOfService(id).filter(isOld));
 }

@@ -18,6 +18,7 @@ import {
   pauseReasonOf,
   previousAfterChange,
   previousOutcomeOf,
+  type SpecHistory,
 } from '../../../lib/services/previous-version.ts';
 import { hasAllTraffic, isReleasing, isReleasingCurrent } from '../../../lib/services/release.ts';
 import { isJob } from '../../../lib/services/service-mode.ts';
@@ -213,7 +214,7 @@ function needsWebAddress(spec: ServiceSpec): boolean {
  * Returns the service with a new specification, whose update has not started. The old specification becomes
  * `previousSpec`, to which a rollback returns. If the old one never ran successfully, `previousSpec` stays the same.
  */
-export function replaceSpec(service: Service, spec: ServiceSpec): Service {
+export function replaceSpec(service: Service, spec: ServiceSpec, history?: SpecHistory): Service {
   if (isSameData(withStateOf(service.spec, spec), service.spec)) return { ...service, spec };
   const { updateStatus, unproven: _before, previousOutcome: _outcome, origin: _origin, ...rest } = service;
   const { restart } = (switchesSchedule(service.spec, spec) ? service.spec : spec).task;
@@ -230,7 +231,7 @@ export function replaceSpec(service: Service, spec: ServiceSpec): Service {
     ...rest,
     spec,
     specVersion: isTaskChanged ? service.specVersion + 1 : service.specVersion,
-    ...previousAfter(service, spec, keepsPreviousSpec),
+    ...previousAfter(service, spec, keepsPreviousSpec, history),
     ...(isTaskChanged || keepsPreviousSpec ? { unproven: 'spec' } : {}),
     ...(origin === undefined ? {} : { origin }),
     // The update goes on watching its tasks.
@@ -256,10 +257,11 @@ function previousAfter(
   service: Service,
   next: ServiceSpec,
   keepsPreviousSpec: boolean,
+  history: SpecHistory | undefined,
 ): Pick<Service, 'previousSpec' | 'previousOutcome'> {
   const { spec, deployment } = service;
   if (keepsPreviousSpec && service.previousSpec !== undefined) {
-    const previousSpec = previousAfterChange(service, next);
+    const previousSpec = previousAfterChange(service, next, history);
     const previousOutcome = previousOutcomeOf(service);
     if (previousOutcome === 'ran') return { previousSpec };
     // Both may be one version, whose other settings were changed during its migration.
@@ -281,7 +283,10 @@ function originAfter(service: Service, spec: ServiceSpec): Service['origin'] {
 }
 
 /** Returns the stored specifications of a service, newest first. */
-export function historyOf(view: StoreView, serviceId: string): readonly ServiceSpec[] {
+export function historyOf(
+  view: Pick<StoreView, 'revisionsOfService'>,
+  serviceId: string,
+): readonly ServiceSpec[] {
   return view
     .revisionsOfService(serviceId)
     .map(({ packedSpec }) => unpackSpec(packedSpec))

@@ -20,7 +20,12 @@ import { nodeMatches, parseConstraints } from '../../../../lib/placement/placeme
 import { openRuns, withChangedRuns, withSuspension } from '../../../../lib/schedules/runs.ts';
 import { jobOf, scheduleOf } from '../../../../lib/schedules/schedule.ts';
 import { isHeldBack } from '../../../../lib/services/deploy-commands.ts';
-import { fileIdOf, filesOfSpec, versionOf } from '../../../../lib/services/file-versions.ts';
+import {
+  fileIdOf,
+  filesOfSpec,
+  isSameTaskButForContents,
+  versionOf,
+} from '../../../../lib/services/file-versions.ts';
 import { canFallBack } from '../../../../lib/services/previous-version.ts';
 import { REFERENCES } from '../../../../lib/services/references.ts';
 import { hasAllTraffic, isReleasing } from '../../../../lib/services/release.ts';
@@ -39,6 +44,7 @@ import { newestFiles, newestNamed } from '../../../rules/files/file-users.ts';
 import { createNetworkRule } from '../../../rules/networks/network-rules.ts';
 import { serviceStatus } from '../../../rules/services/service-status.ts';
 import { isSuspended } from '../../../rules/swarm/recovery.ts';
+import { sourcesOfOnlyWriter } from '../../../rules/versions/only-writer.ts';
 import { differsBeyondConstraints } from '../../../rules/versions/outdated.ts';
 import { phaseOf } from '../../../rules/versions/phase.ts';
 import { takeBackSaved } from '../../../rules/web/rollback-access.ts';
@@ -280,6 +286,20 @@ function hasCompleteResult(service: Service): boolean {
 
 const EMPTY_SWARM = { servicesBy: { named: () => [] }, nodes: new Map(), tasksOfService: () => [] };
 
+/** Returns the tasks whose slots are restored: only one if they would all get a version that writes alone. */
+function withOneWriter({ saved }: Restoring, old: Service, tasks: readonly Task[]): readonly Task[] {
+  const revisionsOfService = (id: string) =>
+    [...saved.revisions.values()]
+      .filter(({ serviceId }) => serviceId === id)
+      .sort((left, right) => left.number - right.number);
+  const earlier = isUndecided(old) ? old.previousSpec?.task : versionToStart(EMPTY_SWARM, old)?.spec;
+  const view = { volumes: saved.volumes, revisionsOfService };
+  if (earlier === undefined || sourcesOfOnlyWriter(view, old, earlier).length === 0) return tasks;
+  const wanted = tasks.filter(isWanted);
+  const writers = wanted.filter(({ spec }) => isSameTaskButForContents(spec, earlier));
+  return [...writers, ...wanted].slice(0, 1);
+}
+
 /** Returns first tasks in the slots that have data. Those that use their node's own folder go where it is restored. */
 function tasksAtTheirData(
   data: RestoredData,
@@ -408,7 +428,9 @@ export function planServices(
       ...changeWarnings(old, service, ended),
       ...endedWarnings(restoring, old, service, tasks, ended),
     );
-    const unfinished = tasks.filter(({ slot }) => ended.every((task) => task.slot !== slot));
+    const unfinished = withOneWriter(restoring, old, tasks).filter(({ slot }) =>
+      ended.every((task) => task.slot !== slot),
+    );
     if (ended.length <= MAX_JOB_TASKS)
       return { service, tasks: [...ended, ...tasksAtTheirData(data, service, unfinished, context)] };
     const kind = spec.mode.kind === 'replicated' ? 'replicated' : 'replicated-job';

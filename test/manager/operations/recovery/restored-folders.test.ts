@@ -78,3 +78,21 @@ describe('the restore of slots with live and abandoned folders onto one host', (
     );
   });
 });
+
+it('restores one task of an only writer whose update to several replicas is paused', () => {
+  const previousSpec = app('db', ['data']).spec;
+  const db = {
+    ...app('db', ['own-{{.Task.Slot}}'], { mode: { kind: 'replicated', replicas: 3 } }),
+    ...{ previousSpec, specVersion: 2, unproven: 'spec' as const },
+    updateStatus: { state: 'paused', startedAtMs: 0, message: '' } as const,
+  };
+  const tasks = [db.spec, db.spec, previousSpec].map(({ task: spec }, index) =>
+    task(`t${index}`, 'db', 'RUNNING', { nodeId: 'a', slot: index + 1, spec }),
+  );
+  const names = ['data', 'own-1', 'own-2'];
+  const old = [...OLD, host('a', names), ...names.map((name) => bound(name, 'a')), db, ...tasks];
+  assert.deepEqual(
+    restored(plan(old, [...NEW, host('x')]), 'task').map(({ slot }) => slot),
+    [3],
+  );
+});

@@ -141,3 +141,73 @@ for (const replicas of [1, 3]) {
     assert.equal(app.images().filter((image) => image === 'db:1').length, replicas);
   });
 }
+
+for (const fewer of [0, 1]) {
+  test(`several writers all return after their update was scaled to ${fewer} and back`, async () => {
+    const app = await openDatabase({ ...OLD, deploy: { replicas: 3 } });
+    await app.deploy(fileOf({ ...NEW, deploy: CANARY }));
+    app.scale(fewer);
+    app.scale(3);
+    app.ask((view, by) => abortServiceRule(view, by, 'app_db'));
+    assert.deepEqual(app.images(), ['db:1', 'db:1', 'db:1']);
+  });
+}
+
+const LOGGING = { ...OLD, volumes: ['/var/log/app:/log'] };
+
+test('a canary stops no tasks of an update that it overtakes', async () => {
+  const app = await openDatabase(LOGGING);
+  await app.deploy(fileOf({ ...NEW, deploy: { replicas: 3, update_config: { monitor: '1h' } } }));
+  assert.deepEqual(app.images(), THREE_NEW);
+  await app.deploy(fileOf({ image: 'db:3', deploy: CANARY }));
+  assert.deepEqual(
+    app.images().filter((image) => image !== 'db:3'),
+    THREE_NEW,
+  );
+  app.ask((view, by) => abortServiceRule(view, by, 'app_db'));
+  assert.deepEqual(app.images(), ['db:1']);
+});
+
+test('the old tasks that 0.4.0 has added beside a canary stay', async () => {
+  const app = await openDatabase({ ...LOGGING, deploy: { replicas: 3 } });
+  await app.deploy(fileOf({ ...LOGGING, ...NEW, deploy: CANARY }));
+  const { previousSpec = assert.fail(), ...service } = app.service('db');
+  const mode = { kind: 'replicated', replicas: 1 } as const;
+  const object = { ...service, previousSpec: { ...previousSpec, mode } };
+  app.ask(() => ({ changes: [{ kind: 'put', object }], result: undefined }));
+  app.ask((view, by) => abortServiceRule(view, by, 'app_db'));
+  assert.deepEqual([app.oldStarts(), app.images()], [3, ['db:1', 'db:1', 'db:1']]);
+});
+
+const START_FIRST = { update_config: { order: 'start-first' } };
+
+for (const [name, next] of Object.entries({
+  'a failed command': { ...FAILING, deploy: { replicas: 3, ...START_FIRST } },
+  'a canary': { ...NEW, deploy: CANARY },
+})) {
+  for (const order of ['stop-first', 'start-first']) {
+    test(`the only writer leaves its node in its own order ${order} during ${name}`, async () => {
+      const app = await openDatabase({
+        ...OLD,
+        volumes: ['/mnt/share:/data'],
+        deploy: { update_config: { order } },
+      });
+      await app.deploy(fileOf(next));
+      const writer = () =>
+        app.view.tasksOfService(app.service('db').id).findLast(({ spec }) => spec.container.image === 'db:1');
+      const node = app.view.nodes.get(writer()?.nodeId ?? '') ?? assert.fail();
+      const object = { ...node, spec: { ...node.spec, availability: 'drain' as const } };
+      app.ask(() => ({ changes: [{ kind: 'put', object }], result: undefined }));
+      assert.deepEqual([app.oldStarts(), writer()?.inPlace === true], [2, order === 'stop-first']);
+    });
+  }
+
+  test(`a service that depends on the only writer restarts during ${name}`, async () => {
+    const others = { api: { image: 'api:1', depends_on: ['db'] } };
+    const app = await openDatabase(OLD, others);
+    await app.deploy(fileOf(next, others));
+    app.crash(app.service('api'));
+    app.wait();
+    assert.ok(app.running().includes('api:1'));
+  });
+}
