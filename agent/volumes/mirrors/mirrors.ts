@@ -71,7 +71,7 @@ interface Tended extends CopyState {
 interface Tending extends MirrorsOptions {
   readonly copies: Map<string, Tended>;
   readonly wake: () => void;
-  /** The copies are being listed, or one is being added. */
+  /** The copies are being read, or one is being added. */
   isRootBusy: boolean;
 }
 
@@ -101,22 +101,27 @@ function inRoot<Result>(tending: Tending, work: () => Promise<Result>): Promise<
   return tending.copies.size === 0 ? ended : unlessSlow(tending, ended);
 }
 
-/** Also finds the copies on a disk that was mounted late. */
-async function loadCopies(tending: Tending): Promise<void> {
-  const { folders, copies, log } = tending;
-  for (const [id, { isDeleted }] of copies) if (isDeleted) copies.delete(id);
-  let ids: readonly string[] = [];
-  try {
-    ids = (await inRoot(tending, () => folders.ids())) ?? [];
-  } catch (thrown) {
-    // The copies on a disk that has died still need their orders.
-    if (copies.size === 0) throw thrown;
-  }
-  for (const id of ids.filter((each) => !copies.has(each))) {
+async function readNewCopies({ folders, copies, log }: Tending): Promise<readonly CopyRecord[]> {
+  const records: CopyRecord[] = [];
+  for (const id of (await folders.ids()).filter((each) => !copies.has(each))) {
     const record = await folders.read(id).catch((thrown: unknown) => {
       log('debug', 'Cannot read a copy of a replicated volume.', { id, error: describeError(thrown) });
     });
-    if (record !== undefined) copies.set(id, tended(record));
+    if (record !== undefined) records.push(record);
+  }
+  return records;
+}
+
+/** Also finds the copies on a disk that was mounted late. */
+async function loadCopies(tending: Tending): Promise<void> {
+  const { copies } = tending;
+  for (const [id, { isDeleted }] of copies) if (isDeleted) copies.delete(id);
+  try {
+    const records = await inRoot(tending, () => readNewCopies(tending));
+    for (const record of records ?? []) copies.set(record.id, tended(record));
+  } catch (thrown) {
+    // The copies on a disk that has died still need their orders.
+    if (copies.size === 0) throw thrown;
   }
 }
 

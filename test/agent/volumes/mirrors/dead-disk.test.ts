@@ -19,7 +19,11 @@ function order(change: object = {}, copyId = 'own') {
 /** Starts a node with a primary. `disk` answers all calls after those that load the copy. */
 async function startPrimary(
   state: Partial<Device>,
-  disk: { readonly save: () => Promise<void>; readonly ids?: () => Promise<never> },
+  disk: {
+    readonly save: () => Promise<void>;
+    readonly ids?: () => Promise<readonly string[]>;
+    readonly read?: () => Promise<never>;
+  },
   orders: readonly object[],
 ) {
   const { clock, advance } = steppedClock(0);
@@ -37,7 +41,7 @@ async function startPrimary(
   const listings = [['own']];
   const folders = {
     ids: async () => listings.pop() ?? disk.ids?.() ?? ['own'],
-    read: async () => record,
+    read: async (id: string) => (id === 'own' ? record : disk.read?.()),
     save: disk.save,
   };
   const volumes = { list: () => [], userIds: () => [] };
@@ -74,6 +78,7 @@ for (const [how, call] of Object.entries({ fails: fail, hangs: hang })) {
 for (const [work, disk, orders] of [
   ['stores a plan', { save: hang }, [order({ generation: 2 })]],
   ['adds another copy', { save: hang }, [order({ phase: 'new' }, 'next'), order()]],
+  ['reads another copy', { save: hang, ids: async () => ['own', 'late'], read: hang }, [order()]],
   ['lists its copies', { save: hang, ids: hang }, [order()]],
 ] as const) {
   it(`reports a disk that begins to hang as the node ${work}`, async () => {
