@@ -103,7 +103,7 @@ function withdrawnAfterSuccess(
   deploy: Deploy,
   history: readonly Deploy[],
 ): readonly DeployPart[] {
-  if (deploy.state !== 'succeeded' || deploy.action !== 'deploy') return [];
+  if (deploy.state !== 'succeeded') return [];
   if (deploy.number < (history.findLast(({ scope }) => scope === 'stack')?.number ?? 0)) return [];
   return deploy.parts.filter((part) => {
     const release = part.change === 'updated' ? view.services.get(part.id)?.release : undefined;

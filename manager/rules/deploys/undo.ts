@@ -276,11 +276,12 @@ function returnChanges(
   const target = { spec, isPrevious: hasFailed, undoneFiles: { ids: earlier.undoneFileIds }, movedPorts };
   if (keepsUnprovenUpdate(current, spec, earlier)) {
     const returning = returningSpec(view, current, { ...target, spec: withChecksOf(current, spec, earlier) });
-    requireKeptRelease(view, current, returning.spec);
     warnings.push(...returning.warnings);
-    if (earlier.keepsLaterChange && undone.some(({ id }) => id === current.turn?.deployId))
-      return updateTo(returning.spec, withoutTurn(current));
-    return isSameData(returning.spec, current.spec) ? [] : updateTo(returning.spec);
+    const endsTurn = earlier.keepsLaterChange && undone.some(({ id }) => id === current.turn?.deployId);
+    if (!endsTurn && isSameData(returning.spec, current.spec)) return [];
+    const changes = updateTo(returning.spec, endsTurn ? withoutTurn(current) : current);
+    requireKeptRelease(view, current, changes);
+    return changes;
   }
   const { changes, result } =
     isPrevious && canAbort(current) && hasFailed

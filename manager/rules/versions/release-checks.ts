@@ -1,12 +1,13 @@
-import type { Service, ServiceSpec } from '../../../lib/domain/objects.ts';
-import { invalidArgument } from '../../../lib/errors.ts';
+import type { Change, Service, ServiceSpec } from '../../../lib/domain/objects.ts';
+import { failedPrecondition, invalidArgument } from '../../../lib/errors.ts';
 import { ingressOf } from '../../../lib/ingress/ingress.ts';
 import { awaitsTrial } from '../../../lib/services/previous-version.ts';
 import { judgeNumbers } from '../../../lib/services/release.ts';
 import { replicasOf } from '../../../lib/services/service-mode.ts';
 import { namingOf } from '../../../lib/services/task-volumes.ts';
+import { createDraft } from '../../store/core/draft.ts';
 import type { StoreView } from '../../store/store.ts';
-import { exclusiveVolume } from '../volumes/volume-places.ts';
+import { exclusiveVolume, stopFirstVolume } from '../volumes/volume-places.ts';
 
 /** Throws INVALID_ARGUMENT if a canary or blue-green update is impossible, because only one task may use a volume. */
 export function requirePossibleRelease(view: Pick<StoreView, 'volumes'>, spec: ServiceSpec): void {
@@ -19,13 +20,19 @@ export function requirePossibleRelease(view: Pick<StoreView, 'volumes'>, spec: S
   );
 }
 
-/** Throws if `spec` brings back a volume, which would give an update all traffic without its canary. */
-export function requireKeptRelease(
-  view: Pick<StoreView, 'volumes'>,
-  current: Service,
-  spec: ServiceSpec,
-): void {
-  if (exclusiveVolume(view, current) === undefined) requirePossibleRelease(view, spec);
+/** Throws if the changes bring back a volume, which would give an update all traffic without its canary. */
+export function requireKeptRelease(view: StoreView, current: Service, changes: readonly Change[]): void {
+  const { name, release } = current.spec;
+  if (release === undefined || stopFirstVolume(view, current) !== undefined) return;
+  const draft = createDraft(view);
+  draft.add(changes);
+  const next = draft.view.services.get(current.id);
+  const volume = next?.spec.release && stopFirstVolume(draft.view, next);
+  if (volume === undefined) return;
+  throw failedPrecondition(
+    `service "${name}" cannot return: only one task can write to its earlier volume ${volume}, so its later version would skip its ${release.kind} update`,
+    { help: 'promote or abort that update first' },
+  );
 }
 
 /** Warns that a stopped service will start with its previous version. */

@@ -259,14 +259,22 @@ describe('a rollback below a later update that has not succeeded', () => {
     }
   }
 
-  async function rolledBackBelow(image: string, first: object, added: object, app = openApplication()) {
-    await app.deploy({ services: { web: first, api: migrating }, volumes: { data: {} } });
+  async function rolledBackBelow(
+    image: string,
+    first: object,
+    added: object,
+    app = openApplication(),
+    meanwhile = () => {},
+  ) {
+    const volumes = { data: {}, slots: { name: 'data-{{.Task.Slot}}' } };
+    await app.deploy({ services: { web: first, api: migrating }, volumes });
     const services = {
       web: { ...first, ...added, environment: ['A=1'] },
       api: { ...migrating, image: 'api:slow' },
     };
     const { id } = (await app.deployBriefly({ services }, OR_BACK)) ?? assert.fail();
     app.moveClock(210_000);
+    meanwhile();
     const spec = withImage(app.service('web').spec, image);
     const request = { reference: 'app_web', version: 0, rollback: false, spec };
     app.ask((view, by) => withDeploy(view, by, updateServiceRule(view, by, request), { action: 'deploy' }));
@@ -300,12 +308,35 @@ describe('a rollback below a later update that has not succeeded', () => {
     assert.equal((await rolledBackBelow('web:2', web, added)).state, 'awaiting-promotion');
   });
 
-  it('returns no volume that would end its canary', async () => {
+  const onePerNode = { replicas: 2, placement: { max_replicas_per_node: 1 } };
+  for (const [kind, first] of Object.entries({
+    'of the only replica': { volumes: ['data:/data'] },
+    'that a prune has removed': { volumes: ['data:/data'] },
+    'of each replica': { volumes: ['slots:/data'], deploy: { replicas: 2 } },
+    'of each node': { volumes: ['data:/data'], deploy: onePerNode },
+  })) {
+    it(`returns no volume ${kind}, which would end its canary`, async () => {
+      const app = openApplication();
+      const added = { volumes: [], deploy: { ...canary, replicas: 2 } };
+      const prune = () => {
+        const changes = [{ kind: 'remove', objectKind: 'volume', id: 'app_data' }] as const;
+        if (kind.includes('prune')) app.store(() => ({ changes, result: undefined }));
+      };
+      const { state } = await rolledBackBelow('web:2', { ...web, ...first }, added, app, prune);
+      assert.deepEqual([state, app.running()], ['failed', ['web:1', 'web:2']]);
+      assert.equal(app.service('api').spec.task.container.image, 'web:1');
+    });
+  }
+
+  it('fails if its blue-green version is withdrawn after the switch', async () => {
     const app = openApplication();
-    const added = { volumes: [], deploy: { ...canary, replicas: 2 } };
-    const { state } = await rolledBackBelow('web:2', { ...web, volumes: ['data:/data'] }, added, app);
-    assert.deepEqual([state, app.running()], ['failed', ['web:1', 'web:2']]);
-    assert.equal(app.service('api').spec.task.container.image, 'web:1');
+    const first = { ...web, deploy: { 'x-blue-green': { keep: '20m' } } };
+    assert.equal((await rolledBackBelow('web:2', first, {}, app)).state, 'succeeded');
+    app.endTask('web', 'FAILED');
+    assert.deepEqual(app.service('web').spec.task.container.env, ['A=1']);
+    assert.equal(app.view.deploysBy.ofStack('app').at(-1)?.state, 'failed');
+    assert.equal(app.rollBack().state, 'succeeded');
+    assert.deepEqual([app.running(), app.service('web').spec.task.container.env], [['web:1'], []]);
   });
 
   for (const owner of ['deploy', 'update']) {
