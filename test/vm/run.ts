@@ -1,7 +1,7 @@
 // Runs compiled tests in an emulated machine with control groups of version 2 only, like most Debian 12 nodes:
 // `node dist/test/vm/run.js [part of a path …]`. `vm/apparmor` and `vm/selinux` boot a kernel with this security module,
 // `vm/old-kernel` boots a kernel that is too old, and `systems` runs tests that boot complete systems with systemd.
-// Without arguments, all of these run. `bench/NAME` runs a benchmark instead.
+// Without arguments, all of these run, and with `tiny` all but `systems`. `bench/NAME` runs a benchmark instead.
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -85,8 +85,8 @@ async function runInMachine(
   const kernel = reason === undefined ? obtainKernel(cache, release) : { why: reason };
   const moduleFiles = module === undefined ? {} : filesOfModule(cache, module);
   if ('why' in kernel || 'why' in moduleFiles) {
-    console.log(`skipped: ${'why' in kernel ? kernel.why : moduleFiles.why}`);
-    return 0;
+    console.log(`not run: ${'why' in kernel ? kernel.why : moduleFiles.why}`);
+    return 1;
   }
   const folder = mkdtempSync(join(tmpdir(), 'skep-vm-'));
   process.once('exit', () => rmSync(folder, { recursive: true, force: true }));
@@ -114,8 +114,8 @@ function isSystems(filter: string): boolean {
   return filter.startsWith('systems');
 }
 
-const requested = process.argv.slice(2);
-const runsAll = requested.length === 0;
+const requested = process.argv.length > 2 ? process.argv.slice(2) : ['tiny', 'systems'];
+const runsAllTiny = requested.includes('tiny');
 const filters = requested.filter(
   (filter) =>
     !isSystems(filter) &&
@@ -123,14 +123,15 @@ const filters = requested.filter(
     !SECURITY_MODULES.some((module) => isModule(filter, module)),
 );
 const codes: number[] = [];
-if (runsAll || filters.length > 0) codes.push(await runInMachine(runsAll ? DEFAULT_FILTERS : filters));
+if (runsAllTiny || filters.length > 0)
+  codes.push(await runInMachine(runsAllTiny ? DEFAULT_FILTERS : filters));
 for (const module of SECURITY_MODULES) {
-  if (runsAll || requested.some((filter) => isModule(filter, module)))
+  if (runsAllTiny || requested.some((filter) => isModule(filter, module)))
     codes.push(await runInMachine([`vm/${module}`], { module }));
 }
-if (runsAll || requested.includes(OLD_KERNEL.filter)) {
+if (runsAllTiny || requested.includes(OLD_KERNEL.filter)) {
   codes.push(await runInMachine([OLD_KERNEL.filter], { release: OLD_KERNEL.release }));
 }
-const systems = runsAll ? ['systems'] : requested.filter(isSystems);
+const systems = requested.filter(isSystems);
 if (systems.length > 0) codes.push(runOnSystems(systems));
 process.exitCode = Math.max(...codes);
