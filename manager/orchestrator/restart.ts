@@ -13,6 +13,7 @@ import { mayRestart } from '../../lib/services/restart-rule.ts';
 import { isPerNode } from '../../lib/services/service-mode.ts';
 import { waitsForPredecessor } from '../../lib/services/sibling-tasks.ts';
 import { holdsUpDrain, isLastOfEarlierRun } from '../rules/versions/earlier-run.ts';
+import { isBesideOnlyWriter } from '../rules/versions/only-writer.ts';
 import {
   createOutdatedCheck,
   differsBeyondConstraints,
@@ -199,7 +200,10 @@ function replacement(
 ): Task {
   // An outdated task is replaced by the same version, because only the update changes versions.
   const isOfEarlierRun = replaced.specVersion !== service.specVersion && jobOf(service.spec) !== undefined;
-  const keepsVersion = isOfEarlierRun || differsBeyondConstraints(service, replaced);
+  const keepsVersion =
+    isOfEarlierRun ||
+    differsBeyondConstraints(service, replaced) ||
+    isBesideOnlyWriter(view, service, replaced);
   const isSameVersion = keepsVersion || replaced.specVersion === service.specVersion;
   const { startNotBeforeMs, restarts, message } = restartDelay(
     replaced,

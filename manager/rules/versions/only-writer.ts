@@ -5,6 +5,7 @@ import {
   type Task,
   type TaskSpec,
 } from '../../../lib/domain/objects.ts';
+import { withoutConstraints } from '../../../lib/placement/placement.ts';
 import { maxReplicasOf } from '../../../lib/services/autoscale.ts';
 import { isSameTaskButForContents, isSameTaskSpec } from '../../../lib/services/file-versions.ts';
 import { hadSeveralTasks } from '../../../lib/services/previous-version.ts';
@@ -37,6 +38,16 @@ export function modeOfOldTasks(view: StoreView, service: Service, tasks: readonl
   if (sourcesOfOnlyWriter(view, service, previousSpec.task).length === 0) return mode;
   const slots = new Set(tasks.filter(isWanted).map(({ slot }) => slot));
   return { ...mode, replicas: Math.min(mode.replicas, Math.max(1, slots.size)) };
+}
+
+/**
+ * Reports whether the task is of an overtaken update, on the old side of a release whose version writes alone. Their
+ * version numbers may be the same, but each such slot would add a writer if it got the version of `lane`.
+ */
+export function isBesideOnlyWriter(view: StoreView, lane: Service, { spec }: Task): boolean {
+  const { task } = lane.spec;
+  if (sourcesOfOnlyWriter(view, view.services.get(lane.id) ?? lane, task).length === 0) return false;
+  return !isSameTaskButForContents(withoutConstraints(spec), withoutConstraints(task));
 }
 
 /** Returns the replicas that the old version keeps if its release is withdrawn. */

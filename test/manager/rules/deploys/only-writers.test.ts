@@ -168,6 +168,29 @@ test('a canary stops no tasks of an update that it overtakes', async () => {
   assert.deepEqual(app.images(), ['db:1']);
 });
 
+test('the failing tasks of an update that a canary overtakes do not restart as the only writer', async () => {
+  const app = await openDatabase();
+  await app.deploy(fileOf({ ...NEW, image: 'db:crash' }));
+  await app.deploy(fileOf({ ...NEW, deploy: CANARY }));
+  app.moveClock(300_000);
+  app.wait();
+  assert.deepEqual([app.oldStarts(), app.running()], [1, ['db:2']]);
+  app.ask((view, by) => abortServiceRule(view, by, 'app_db'));
+  assert.deepEqual([app.oldStarts(), app.images()], [2, ['db:1']]);
+});
+
+test('nor do those that leave their nodes', async () => {
+  const app = await openDatabase(LOGGING);
+  await app.deploy(fileOf({ ...NEW, deploy: { replicas: 3, update_config: { monitor: '1h' } } }));
+  await app.deploy(fileOf({ image: 'db:3', deploy: CANARY }));
+  const node = app.view.nodes.get('n1') ?? assert.fail();
+  const object = { ...node, spec: { ...node.spec, availability: 'drain' as const } };
+  app.ask(() => ({ changes: [{ kind: 'put', object }], result: undefined }));
+  assert.deepEqual(app.images().sort(), [...THREE_NEW, 'db:3', 'db:3']);
+  app.promote('app_db');
+  assert.deepEqual([app.oldStarts(), app.images()], [1, ['db:3', 'db:3', 'db:3']]);
+});
+
 test('the old tasks that 0.4.0 has added beside a canary stay', async () => {
   const app = await openDatabase({ ...LOGGING, deploy: { replicas: 3 } });
   await app.deploy(fileOf({ ...LOGGING, ...NEW, deploy: CANARY }));
