@@ -3,7 +3,7 @@ import type { Task } from '../../lib/domain/objects.ts';
 import { type NodeProperty, nodeValue } from '../../lib/placement/node-value.ts';
 import { spreadOf } from '../../lib/placement/placement.ts';
 import { createSiblingsOf } from '../../lib/services/sibling-tasks.ts';
-import { volumeHere } from '../rules/volumes/volume-places.ts';
+import { volumeHere, writesDataOfSlot } from '../rules/volumes/volume-places.ts';
 import type { DecisionContext, StoreView } from '../store/store.ts';
 import { demandOf, nodeCheckFor } from './filter.ts';
 import type { NodeRow } from './node-row.ts';
@@ -34,7 +34,10 @@ export function planRebalance(
   limit: number,
   recomputesRows: boolean,
 ): RebalancePlan {
-  const movable = running.filter((task) => volumeHere(view, task) === undefined);
+  // A task runs until its successor does, so both would write to the data of their slot.
+  const movable = running.filter(
+    (task) => volumeHere(view, task) === undefined && !writesDataOfSlot(view, task),
+  );
   const first = movable[0] && withCurrentPlacement(view, movable[0]);
   // With binpack, fewer tasks on a node are no improvement.
   if (first === undefined || first.spec.placement.strategy === 'binpack')

@@ -16,6 +16,7 @@ import { ownEntry } from '../../../lib/same-data.ts';
 import { maxReplicasOf } from '../../../lib/services/autoscale.ts';
 import { copiesOf, hasFilesInMirror, lastReportOf } from '../../../lib/services/replicated-volumes.ts';
 import { isJob, isPerNode } from '../../../lib/services/service-mode.ts';
+import { mountsOf } from '../../../lib/services/sidecars.ts';
 import {
   type Mounter,
   mounterOf,
@@ -99,6 +100,19 @@ export function exclusiveVolume(
     if (volume.mount.readOnly || scope === 'each-node') return false;
     return volume.naming === 'slot' || (maxReplicasOf(spec) <= 1 && scope === 'one-node');
   })?.mount.source;
+}
+
+/** Reports whether the task writes to a volume or path of its slot, which other nodes may reach too. */
+export function writesDataOfSlot({ volumes }: Volumes, task: Task): boolean {
+  return (
+    taskVolumes(task).some(
+      ({ name, naming, mount }) =>
+        naming === 'slot' && !mount.readOnly && volumes.get(name)?.spec.scope !== 'each-node',
+    ) ||
+    mountsOf(task.spec).some(
+      (mount) => mount.kind === 'bind' && !mount.readOnly && namingOf(mount.source) === 'slot',
+    )
+  );
 }
 
 /** Returns the nodes that report a folder with this name. */
