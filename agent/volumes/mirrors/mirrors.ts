@@ -101,15 +101,13 @@ function inRoot<Result>(tending: Tending, work: () => Promise<Result>): Promise<
   return tending.copies.size === 0 ? ended : unlessSlow(tending, ended);
 }
 
-async function readNewCopies({ folders, copies, log }: Tending): Promise<readonly CopyRecord[]> {
-  const records: CopyRecord[] = [];
+async function readNewCopies({ folders, copies, log }: Tending): Promise<void> {
   for (const id of (await folders.ids()).filter((each) => !copies.has(each))) {
     const record = await folders.read(id).catch((thrown: unknown) => {
       log('debug', 'Cannot read a copy of a replicated volume.', { id, error: describeError(thrown) });
     });
-    if (record !== undefined) records.push(record);
+    if (record !== undefined) copies.set(id, tended(record));
   }
-  return records;
 }
 
 /** Also finds the copies on a disk that was mounted late. */
@@ -117,8 +115,7 @@ async function loadCopies(tending: Tending): Promise<void> {
   const { copies } = tending;
   for (const [id, { isDeleted }] of copies) if (isDeleted) copies.delete(id);
   try {
-    const records = await inRoot(tending, () => readNewCopies(tending));
-    for (const record of records ?? []) copies.set(record.id, tended(record));
+    await inRoot(tending, () => readNewCopies(tending));
   } catch (thrown) {
     // The copies on a disk that has died still need their orders.
     if (copies.size === 0) throw thrown;
