@@ -18,6 +18,12 @@ const MOUNT_FILES = 'mount -o ro /dev/vdb /mnt';
 /** A machine accepts scripts early in its boot, before it has all its processes and its address. */
 const WAIT_FOR_BOOT = `systemctl is-system-running --wait
   until ip -4 route show dev eth0 | grep --quiet .; do sleep 0.3; done`;
+/** The unit waits a minute for the daemon's socket, which an emulator on a busy machine exceeds. */
+const AWAIT_DAEMON = `mkdir -p /run/systemd/system/skepd.service.d
+cat >/run/systemd/system/skepd.service.d/emulator.conf <<'END'
+[Service]
+ExecStartPost=-timeout 600 /bin/sh -c 'until [ -S /run/skep/skep.sock ] || ! kill -0 "$$MAINPID"; do sleep 1; done'
+END`;
 const CONSOLE_TAIL_CHARACTERS = 4000;
 
 export interface EmulatedOptions {
@@ -155,6 +161,7 @@ export async function bootEmulated(options: EmulatedOptions): Promise<Machine> {
       close,
     };
     await runOn(machine, WAIT_FOR_BOOT);
+    await runOn(machine, AWAIT_DAEMON);
     if (filesDisk !== undefined) await runOn(machine, MOUNT_FILES);
     return machine;
   } catch (cause) {
