@@ -11,6 +11,7 @@ import {
 import { createPlacementCheck } from '../../../lib/placement/placement-check.ts';
 import { awaitsCompletion } from '../../../lib/services/dependencies.ts';
 import { getsTraffic } from '../../../lib/services/release.ts';
+import { mountsOf } from '../../../lib/services/sidecars.ts';
 import { runsOnce } from '../../../lib/services/version-history.ts';
 import { mayKeepGlobalTask } from '../../../manager/orchestrator/global.ts';
 import { isPaced } from '../../../manager/orchestrator/leaving.ts';
@@ -38,6 +39,7 @@ export const CHANGE_RULES: readonly ChangeRule[] = [
   checkPriority,
   checkOrder,
   checkAwaitedRun,
+  checkRebalancedWriter,
 ];
 
 /** Returns whether the managers stop a running task. They also stop tasks that ended by themselves. */
@@ -137,6 +139,27 @@ function checkAwaitedRun(
     assert.ok(
       run.slot !== task.slot || run.specVersion !== task.specVersion,
       `task ${task.id} repeats the run ${run.id} of ${name}, whose node is drained`,
+    );
+  }
+}
+
+/** Rebalancing starts no task beside one that writes to a path of their slot, which both nodes may reach. */
+function checkRebalancedWriter(
+  { tasks }: Moment,
+  before: Task | undefined,
+  task: Task,
+  _entryTasks: ReadonlyMap<string, Task>,
+  services: Moment['services'],
+): void {
+  const rebalancing = services.get(task.serviceId)?.rebalancing;
+  if (before !== undefined || task.desiredState !== 'RUNNING' || rebalancing?.state !== 'moving') return;
+  for (const old of rebalancing.taskIds.flatMap((id) => tasks.get(id) ?? [])) {
+    const writes = mountsOf(old.spec).some(
+      (mount) => mount.kind === 'bind' && !mount.readOnly && mount.source.includes('{{.Task.Slot}}'),
+    );
+    assert.ok(
+      !writes || old.slot !== task.slot || !isRunning(old),
+      `task ${task.id} is a second writer beside ${old.id}, which is rebalanced`,
     );
   }
 }

@@ -123,8 +123,9 @@ export function connectToKeeper(
   };
   const start = async ({ id, binds }: ContainerRequest): Promise<ContainerState> => {
     if (keeper.containers.has(id)) throw new SkepError('ALREADY_EXISTS', `container ${id} exists`);
+    const folders = binds.filter(({ isManaged }) => isManaged);
     const mounts = new Map(
-      binds.map(({ source }) => [volumeOfPath(source), contentAt(machine.volumes, source)]),
+      folders.map(({ source }) => [volumeOfPath(source), contentAt(machine.volumes, source)]),
     );
     const task = starting.get(id) ?? assert.fail(`container ${id} has no task`);
     starting.delete(id);

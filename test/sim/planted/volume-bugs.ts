@@ -18,6 +18,18 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
     ],
   },
   {
+    name: 'rebalances a replica beside its predecessor on the same path',
+    features: ['scheduling'],
+    rule: 'is a second writer',
+    replacements: [
+      {
+        module: 'manager/scheduler/rebalance-plan',
+        from: '!writesDataOfSlot(view, task)',
+        to: '(isPlanted || !writesDataOfSlot(view, task))',
+      },
+    ],
+  },
+  {
     name: 'creates an empty volume after its node was removed',
     features: ['volumes'],
     rule: 'rule 2: ',

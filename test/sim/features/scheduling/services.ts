@@ -19,6 +19,8 @@ interface Kind {
   readonly mode: (chance: Chance, size: number) => ServiceMode;
   readonly port?: 'ingress' | 'host';
   readonly order?: UpdatePolicy['order'];
+  /** A path that all nodes share. */
+  readonly path?: string;
 }
 
 const replicated = (chance: Chance, size: number): ServiceMode => ({
@@ -28,7 +30,7 @@ const replicated = (chance: Chance, size: number): ServiceMode => ({
 
 const KINDS: readonly Kind[] = [
   { name: 'web', mode: replicated, port: 'ingress' },
-  { name: 'api', mode: replicated, port: 'ingress' },
+  { name: 'api', mode: replicated, port: 'ingress', path: '/mnt/share/{{.Task.Slot}}' },
   { name: 'queue', mode: replicated, port: 'ingress', order: 'start-first' },
   { name: 'probe', mode: () => ({ kind: 'global' }) },
   { name: 'batch', mode: replicated, port: 'host' },
@@ -170,6 +172,10 @@ export function serviceSpecOf(name: string, chance: Chance, size: number): Servi
     container: {
       ...blank.task.container,
       stopGracePeriodMs: 1_000,
+      mounts:
+        kind.path === undefined
+          ? []
+          : [{ kind: 'bind', source: kind.path, target: '/data', readOnly: false }],
       args: isJob(blank.mode) ? [WORK, String(50 + chance.below(1_000))] : [],
     },
   };
