@@ -1,6 +1,6 @@
 // What users ask about deploys, and the choice of those that a rollback takes back.
 
-import type { Change, Deploy, DeployPart, Node, ServiceSpec } from '../../../lib/domain/objects.ts';
+import type { Change, Deploy, DeployPart, Node, Service, ServiceSpec } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, notFound, SkepError } from '../../../lib/errors.ts';
 import { chosenPortText, unexposedPortWarnings } from '../../../lib/ingress/default-port.ts';
 import { DEFAULT_PORT } from '../../../lib/ingress/domain.ts';
@@ -8,6 +8,7 @@ import { claimedAddresses } from '../../../lib/ingress/ingress.ts';
 import { shortList } from '../../../lib/lists.ts';
 import { awaitedParts, hasChanges, hasEnded, isRemoval, isSameRun } from '../../../lib/services/deploys.ts';
 import { exposedPortsOf } from '../../../lib/services/exposed-ports.ts';
+import { isSameTaskButForContents } from '../../../lib/services/file-versions.ts';
 import { imageVolumeWarnings } from '../../../lib/services/hidden-volumes.ts';
 import { REFERENCES } from '../../../lib/services/references.ts';
 import { wantsNoTasks } from '../../../lib/services/service-mode.ts';
@@ -332,6 +333,21 @@ function addedServices(view: StoreView, undone: readonly Deploy[]): readonly str
   );
 }
 
+/** Reports whether these deploys have changed the tasks of a service, and it does not have the earlier ones. */
+function staysChanged({ spec }: Service, undone: readonly Deploy[]): boolean {
+  const records = undone.flatMap(recordedServices).filter(({ name }) => name === spec.name);
+  const earlier = records[0]?.before?.task;
+  const isNew = (one: ServiceSpec) => earlier === undefined || !isSameTaskButForContents(earlier, one.task);
+  return isNew(spec) && records.some(({ after }) => after !== undefined && isNew(after));
+}
+
+/** Returns a service whose tasks from these deploys go on after `changes`, until a later update has passed. */
+function findUnreturned(changes: readonly Change[], undone: readonly Deploy[]): Service | undefined {
+  return changes
+    .flatMap((change) => (change.kind === 'put' && change.object.kind === 'service' ? change.object : []))
+    .find((service) => service.unproven === 'spec' && staysChanged(service, undone));
+}
+
 export function fitsInEntry(view: StoreView, changes: readonly Change[]): boolean {
   const counted = countedChanges(changes);
   return (
@@ -368,17 +384,24 @@ export function automaticRollback(view: StoreView, context: RuleContext, failed:
   );
   if (failed.scope === 'service' && replaced.length > 0)
     return staying('another change has replaced this one');
-  const undo = {
-    last: failed,
-    undone,
-    returnsTo: failed.number - undone.length,
-    isAutomatic: true,
-    skipped,
-    keptIds,
+  const keepAddedFor = ({ spec }: Service): boolean => {
+    const names = addedServices(view, undone).filter((one) => !skipped.has(one.toLowerCase()));
+    for (const name of names) {
+      skipped.set(name.toLowerCase(), undefined);
+      kept.add(`service ${name} stays, because ${spec.name} cannot return and may need it`);
+    }
+    return names.length > 0;
   };
+  // The file of a later deploy names what its services need.
+  for (const service of replaced.flatMap(({ id }) => (keptIds.has(id) ? [] : (view.services.get(id) ?? []))))
+    if (staysChanged(service, undone)) keepAddedFor(service);
+  const returnsTo = failed.number - undone.length;
+  const undo = { last: failed, undone, returnsTo, isAutomatic: true, skipped, keptIds };
   for (let refusals = 0; ; refusals++) {
     try {
       const { changes, result } = undoRule(view, { ...context, author: 'automatic rollback' }, undo);
+      const unreturned = findUnreturned(changes, undone);
+      if (unreturned !== undefined && keepAddedFor(unreturned)) continue;
       if (failed.scope === 'stack') requireFreeStorage(view, undo, result.deploy, changes);
       if (!fitsInEntry(view, changes)) return staying('the deploy is too large');
       const warnings = [...failed.warnings, ...[...kept, ...result.warnings].slice(0, MAX_SHOWN_SERVICES)];
@@ -390,11 +413,7 @@ export function automaticRollback(view: StoreView, context: RuleContext, failed:
         return staying(thrown.message);
       skipped.set(key, thrown.message);
       const [refused] = view.servicesBy.named(key);
-      if (refused === undefined || refused.prunedUntilMs !== undefined) continue;
-      for (const name of addedServices(view, undone).filter((one) => !skipped.has(one.toLowerCase()))) {
-        skipped.set(name.toLowerCase(), undefined);
-        kept.add(`service ${name} stays, because ${refused.spec.name} cannot return and may need it`);
-      }
+      if (refused !== undefined && refused.prunedUntilMs === undefined) keepAddedFor(refused);
     }
   }
 }

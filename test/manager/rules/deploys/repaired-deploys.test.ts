@@ -372,6 +372,54 @@ describe('a rollback below a later update that has not succeeded', () => {
     });
   }
 
+  for (const [how, rollback, names] of [
+    ['leaves its new database to a service that was changed again', false, ['app_db']],
+    ['removes the new database of a service that was rolled back by hand', true, []],
+  ] as const) {
+    it(how, async () => {
+      const app = openApplication();
+      await app.deploy({ services: { web: migrating, api: migrating } });
+      const services = {
+        web: { ...migrating, image: 'web:slow', environment: ['DATABASE=db'] },
+        api: { ...migrating, image: 'api:slow' },
+        db: { image: 'db:1' },
+      };
+      const { id } = (await app.deployBriefly({ services }, OR_BACK)) ?? assert.fail();
+      const spec = withImage(app.service('web').spec, 'web:2');
+      const request = { reference: 'app_web', version: 0, rollback, ...(!rollback && { spec }) };
+      app.ask((view, by) => withDeploy(view, by, updateServiceRule(view, by, request), { action: 'deploy' }));
+      app.moveClock(600_000);
+      app.wait();
+      assert.notEqual(app.view.deploys.get(id)?.rollbackId, undefined);
+      assert.equal(app.service('api').spec.task.container.image, 'web:1');
+      assert.deepEqual(
+        app.view.servicesBy.named('app_db').map((service) => service.spec.name),
+        names,
+      );
+    });
+  }
+
+  it('leaves its new database to the tasks that run until the update has passed', async () => {
+    const app = openApplication();
+    await app.deploy({ services: { web: migrating, api: migrating } });
+    const services = {
+      web: { ...migrating, environment: ['DATABASE=db'] },
+      api: { ...migrating, image: 'api:slow' },
+      db: { image: 'db:1' },
+    };
+    const { id } = (await app.deployBriefly({ services }, OR_BACK)) ?? assert.fail();
+    app.moveClock(210_000);
+    const spec = withImage(app.service('web').spec, 'web:unmigrated');
+    const request = { reference: 'app_web', version: 0, rollback: false, spec };
+    app.ask((view, by) => withDeploy(view, by, updateServiceRule(view, by, request), { action: 'deploy' }));
+    app.wait();
+    assert.equal(app.stateOf(id), 'failed');
+    const tasks = app.view.tasksOfService(app.service('web').id).filter(isRunning);
+    assert.deepEqual(app.service('web').spec.task.container.env, []);
+    assert.deepEqual(tasks[0]?.spec.container.env, ['DATABASE=db']);
+    assert.deepEqual(app.running(), ['db:1', 'web:1']);
+  });
+
   const strict = { deploy: { update_config: { monitor: '200s', failure_action: 'rollback' } } };
   const lax = {
     deploy: { update_config: { monitor: '100s', failure_action: 'continue', max_failure_ratio: 1 } },
