@@ -17,7 +17,7 @@ import {
 } from './file-versions.ts';
 import { keptProtections, portsDuringUpdate, withProtectionOf } from './port-restrictions.ts';
 import { replicasOf } from './service-mode.ts';
-import { commonSources } from './task-volumes.ts';
+import { hasOtherSources } from './task-volumes.ts';
 import { asReturned } from './version-history.ts';
 import { hasOneTask } from './volume-mounts.ts';
 
@@ -107,9 +107,7 @@ export function hadSeveralTasks(history: readonly ServiceSpec[], task: TaskSpec)
 
 /** Who scales a version without a volume does not ask for several tasks on that volume. */
 function addsWriters(previous: ServiceSpec, changed: ServiceSpec, next: ServiceSpec): boolean {
-  if (!hasOneTask(previous) || replicasOf(changed.mode) <= 1) return false;
-  const shared = commonSources(next.task);
-  return commonSources(previous.task).some((source) => !shared.includes(source));
+  return hasOneTask(previous) && replicasOf(changed.mode) > 1 && hasOtherSources(previous.task, next.task);
 }
 
 /**

@@ -109,6 +109,12 @@ export function commonSources(spec: TaskSpec): readonly string[] {
   });
 }
 
+/** Reports whether `spec` has {@link commonSources} that `other` lacks. */
+export function hasOtherSources(spec: TaskSpec, other: TaskSpec): boolean {
+  const shared = commonSources(other);
+  return commonSources(spec).some((source) => !shared.includes(source));
+}
+
 export function isFolder({ mount }: TaskVolume): boolean {
   return isFolderMount(mount);
 }

@@ -16,9 +16,12 @@ import {
   fileIdOf,
   filesOfSpec,
   isSameTaskButForContents,
+  withContentsExcept,
 } from '../../../lib/services/file-versions.ts';
 import { settingKeyOf, specBefore } from '../../../lib/services/previous-version.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
+import { hasOtherSources } from '../../../lib/services/task-volumes.ts';
+import { hasOneTask } from '../../../lib/services/volume-mounts.ts';
 import { withChanges } from '../../../lib/with-changes.ts';
 import { unpackRecord } from '../../../proto/packed-spec.ts';
 
@@ -62,6 +65,22 @@ function withoutChange(current: ServiceSpec, before: ServiceSpec, after: Service
 
 function isSameVersion({ task: left }: ServiceSpec, { task: right }: ServiceSpec): boolean {
   return isSameTaskButForContents({ ...left, forceUpdate: right.forceUpdate }, right);
+}
+
+/** Reports whether taking back a change would also take back what the tasks have got since. */
+export function losesLaterChange(current: ServiceSpec, before: ServiceSpec, after: ServiceSpec): boolean {
+  const asked = { ...after, task: withContentsExcept(current.task, after.task, []) };
+  const merged = withoutChange(current, before, asked);
+  return !isSameVersion(withoutChange(merged, current, asked), merged);
+}
+
+/** The replicas that a version got without a volume are not for the one that wrote to it alone. */
+function withOnlyWriter(merged: ServiceSpec, before: ServiceSpec, current: ServiceSpec): ServiceSpec {
+  if (merged.mode.kind !== 'replicated' || hasOneTask(merged) || !hasOneTask(before)) return merged;
+  if (!hasOtherSources(merged.task, current.task)) return merged;
+  const { autoscale: _later, ...others } = merged;
+  const { autoscale } = before;
+  return { ...others, mode: { kind: 'replicated', replicas: 1 }, ...(autoscale && { autoscale }) };
 }
 
 /** Reports whether `spec` keeps an update that is not taken back, and that has yet to pass its checks. */
@@ -172,7 +191,7 @@ export function earlierState(
           ...later.undoneFileIds,
           ...undoneFiles(before, after, spec, { hasWorked: working.has(name), isByUser }),
         ];
-        const merged = withoutChange(spec, before, after);
+        const merged = withOnlyWriter(withoutChange(spec, before, after), before, spec);
         const keepsLaterChange = (later.keepsLaterChange ?? true) && !isSameVersion(merged, before);
         services.set(key, { ...later, spec: merged, undoneFileIds, keepsLaterChange });
       }

@@ -29,8 +29,9 @@ import { findService } from '../find.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
 import { decideAbout } from '../rule.ts';
 import { servicesOfStack } from '../stacks/stack-services.ts';
+import { outcomeOf } from '../versions/service-revisions.ts';
 import { recordedServices } from '../web/past-sites.ts';
-import { namesAfter } from './earlier-state.ts';
+import { losesLaterChange, namesAfter } from './earlier-state.ts';
 import { historyAround } from './new-deploy.ts';
 import { createStandings, progressOfPart } from './standing.ts';
 import { type Undo, undoRule } from './undo.ts';
@@ -348,6 +349,16 @@ function findUnreturned(changes: readonly Change[], undone: readonly Deploy[]): 
     .find((service) => service.unproven === 'spec' && staysChanged(service, undone));
 }
 
+/** Reports whether a later update, which has not failed, has changed a setting of the tasks that these deploys changed too. */
+function isOverwritten(view: StoreView, { id, name }: DeployPart, undone: readonly Deploy[]): boolean {
+  const [service, last] = [view.services.get(id), view.deploysBy.ofService(id).at(-1)];
+  if (service === undefined || undone.some((deploy) => deploy.id === last?.id)) return false;
+  if (outcomeOf(view, service) === 'failed') return false;
+  const records = undone.flatMap(recordedServices).filter((record) => record.name === name);
+  const [before, after] = [records[0]?.before, records.at(-1)?.after];
+  return before !== undefined && after !== undefined && losesLaterChange(service.spec, before, after);
+}
+
 export function fitsInEntry(view: StoreView, changes: readonly Change[]): boolean {
   const counted = countedChanges(changes);
   return (
@@ -374,6 +385,7 @@ export function automaticRollback(view: StoreView, context: RuleContext, failed:
     view.servicesBy.named(name).some(({ id }) => keptIds.has(id));
   const replaced = [
     ...failed.parts.filter(({ id, result }) => result === 'replaced' && isOthers(id)),
+    ...undone.flatMap(awaitedParts).filter((part) => isOverwritten(view, part, undone)),
     ...undone.flatMap(({ parts }) => parts.filter(isTakenOver)),
   ];
   const kept = new Set(

@@ -234,3 +234,34 @@ for (const [name, next] of Object.entries({
     assert.ok(app.running().includes('api:1'));
   });
 }
+
+for (const [how, next, others, isAutomatic] of [
+  ['its migration is late', { image: 'db:slow', 'x-before-deploy': 'migrate' }, {}, true],
+  [
+    'another one is late',
+    { image: 'db:2' },
+    { api: { image: 'api:slow', 'x-before-deploy': 'migrate' } },
+    true,
+  ],
+  ['a user asks for it', { image: 'db:2' }, {}, false],
+] as const) {
+  test(`a writer that was scaled without its volume returns alone when ${how}`, async () => {
+    const app = await openDatabase();
+    await app.deployBriefly(fileOf(next, others), isAutomatic ? OR_BACK : {});
+    app.scale(3);
+    app.starts.length = 0;
+    if (isAutomatic) app.moveClock(600_000);
+    else app.rollBack();
+    app.wait();
+    assert.deepEqual(app.images(), ['db:1']);
+    assert.ok(app.oldStarts() <= 1);
+  });
+}
+
+test('a writer that was scaled with its volume keeps its replicas in a rollback', async () => {
+  const app = await openDatabase();
+  await app.deploy(fileOf({ ...OLD, image: 'db:2' }));
+  app.scale(2);
+  app.rollBack();
+  assert.deepEqual(app.images(), ['db:1', 'db:1']);
+});

@@ -1,0 +1,81 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import type { ServiceSpec } from '../../../../lib/domain/objects.ts';
+import { withDeploy } from '../../../../manager/rules/deploys/new-deploy.ts';
+import { updateServiceRule } from '../../../../manager/rules/services/service-rules.ts';
+import { abortServiceRule } from '../../../../manager/rules/versions/release-rules.ts';
+import { withImage } from '../../orchestrator/rollout/shop.ts';
+import { OR_BACK, openApplication } from './application.ts';
+
+function withContainer(spec: ServiceSpec, change: object): ServiceSpec {
+  return { ...spec, task: { ...spec.task, container: { ...spec.task.container, ...change } } };
+}
+
+/** Updates `web` after its rollout, in a deploy that then fails by its timeout. */
+async function updateDuringDeploy(edit: (spec: ServiceSpec) => ServiceSpec, deploy = {}) {
+  const app = openApplication();
+  const web = { image: 'web:1', environment: ['V=1'], deploy };
+  await app.deploy({ services: { web, api: { image: 'api:1' } } });
+  const services = {
+    web: { image: 'web:2', environment: ['V=2'], volumes: ['files:/files'], deploy: { replicas: 2 } },
+    api: { image: 'api:slow', 'x-before-deploy': 'migrate' },
+    db: { image: 'db:1' },
+  };
+  const { id } = await app.deploy({ services, volumes: { files: {} } }, OR_BACK);
+  const request = { reference: 'app_web', version: 0, rollback: false, spec: edit(app.service('web').spec) };
+  app.ask((view, by) => withDeploy(view, by, updateServiceRule(view, by, request), { action: 'deploy' }));
+  app.wait();
+  app.moveClock(600_000);
+  assert.equal(app.stateOf(id), 'failed');
+  const { warnings, rollbackId = assert.fail() } = app.view.deploys.get(id) ?? assert.fail();
+  return { ...app, warnings, rollbackId, container: () => app.service('web').spec.task.container };
+}
+
+describe('an automatic rollback after an update of the same service', () => {
+  const uploads = { kind: 'volume', source: 'uploads', target: '/uploads', readOnly: false };
+
+  for (const [setting, change] of [
+    ['image', () => ({ image: 'web:3' })],
+    ['variable', () => ({ env: ['V=3'] })],
+    ['mounts', ({ task }: ServiceSpec) => ({ mounts: [...task.container.mounts, uploads] })],
+  ] as const) {
+    it(`leaves the service alone if both have changed its ${setting}`, async () => {
+      let asked: object | undefined;
+      const app = await updateDuringDeploy((spec) => {
+        const next = withContainer(spec, change(spec));
+        asked = next.task.container;
+        return next;
+      });
+      assert.deepEqual(app.container(), asked);
+      assert.match(app.warnings.join(), /app_web is not rolled back/);
+      assert.deepEqual(app.running().slice(0, 2), ['api:1', 'db:1']);
+    });
+  }
+
+  it('takes back the rest if the update has changed another variable', async () => {
+    const app = await updateDuringDeploy((spec) => withContainer(spec, { env: ['V=2', 'X=1'] }));
+    assert.deepEqual([app.container().image, app.container().env], ['web:1', ['V=1', 'X=1']]);
+  });
+
+  it('takes back both if the update has failed', async () => {
+    const app = await updateDuringDeploy((spec) => withImage(spec, 'web:crash'));
+    assert.deepEqual(app.running(), ['api:1', 'web:1']);
+  });
+
+  it('fails if a user aborts the canary that it has become', async () => {
+    const app = await updateDuringDeploy(
+      (spec) => ({
+        ...withContainer(spec, { env: ['V=2', 'X=1'] }),
+        release: { kind: 'canary', steps: [50], promote: 'manual' },
+        update: { ...spec.update, order: 'start-first' },
+      }),
+      { replicas: 2 },
+    );
+    assert.equal(app.stateOf(app.rollbackId), 'awaiting-promotion');
+    app.ask((view, by) =>
+      withDeploy(view, by, abortServiceRule(view, by, 'app_web'), { action: 'rollback' }),
+    );
+    assert.equal(app.stateOf(app.rollbackId), 'failed');
+    assert.deepEqual(app.running(), ['api:1', 'db:1', 'web:2']);
+  });
+});
