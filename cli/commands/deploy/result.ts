@@ -90,6 +90,8 @@ async function awaitRollback(context: Context, failed: Deploy, id: string, isQui
     }
     printWarnings(context, deploy);
     if (!isAccepted(deploy)) throw new SkepError('FAILED_PRECONDITION', reasonText(deploy));
+    if (deploy.state === 'awaiting-promotion')
+      throw new SkepError('FAILED_PRECONDITION', 'a later update awaits skep service promote');
     terminal.writeError(`Deploy ${failed.number} was rolled back; migrations and data are not taken back\n`);
     return { line: 'the rollback is complete', isDone: true };
   };

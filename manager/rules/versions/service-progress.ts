@@ -234,7 +234,7 @@ function withMessage(text: string, message: string): string {
 }
 
 function failureOf(
-  { question, service }: Observation,
+  { question, service, isReplaced }: Observation,
   status: UpdateStatus | undefined,
 ): Verdict | undefined {
   // `status.message` already names the state, so `state` is only a fallback.
@@ -249,9 +249,10 @@ function failureOf(
   }
   if (status?.state === 'rollback_paused') return failed('rollback paused');
   if (status?.state !== 'rollback_completed') return undefined;
-  // A rollback to a version that never ran is an update, which the managers may take back.
+  // A rollback to a version that never ran is an update, which the managers or a user may take back.
   const { release, specVersion } = service;
-  const isAborted = release?.failure?.cause === 'aborted' && release.newVersion === specVersion - 1;
+  const isAborted =
+    release?.failure?.cause === 'aborted' && release.newVersion === specVersion - 1 && isReplaced !== true;
   const isRequested = question.operation === 'rollback' && (status.reason === undefined || isAborted);
   if (isRequested) return undefined;
   if (status.reason !== undefined) return failed('update rolled back');

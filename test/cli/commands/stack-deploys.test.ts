@@ -138,6 +138,14 @@ describe('the rollback of a failed deploy', () => {
       /failed: shop_api; new version: shop_db; old version: shop_web\n.*not complete: no image.*\nError: it crashed/,
     );
   });
+
+  it('is not called complete while it awaits a promotion', async () => {
+    const answers = [{ ...FAILED, rollbackId: 'd3' }, deploy(3, 'awaiting-promotion', [])];
+    const getDeploy = async () => ({ deploy: answers.shift(), progress: [], running: 0, total: 3 });
+    const { stderr } = await skep('stack deploy -c - shop', { deployStack: stored, getDeploy });
+    assert.match(stderr, /the rollback is not complete: .*skep service promote/);
+    assert.doesNotMatch(stderr, /was rolled back/);
+  });
 });
 
 it('stack history tells built images apart', async () => {
