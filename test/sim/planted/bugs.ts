@@ -2,6 +2,7 @@ import { ADDRESS_BUGS } from './address-bugs.ts';
 import { DEPLOY_BUGS } from './deploy-bugs.ts';
 import { ENCRYPTION_BUGS } from './encryption-bugs.ts';
 import { GAP_BUGS } from './gap-bugs.ts';
+import { HALF_WAY_BUGS } from './half-way-bugs.ts';
 import { LIMIT_BUGS } from './limit-bugs.ts';
 import { LOSS_BUGS } from './loss-bugs.ts';
 import { MIRROR_BUGS } from './mirror-bugs.ts';
@@ -224,4 +225,5 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       },
     ],
   },
+  ...HALF_WAY_BUGS,
 ];

@@ -101,7 +101,7 @@ function visit(world: World, count: number): void {
 }
 
 /** Stops the leader near the end of the monitor time. */
-async function loseLeader(world: World): Promise<void> {
+export async function loseLeader(world: World): Promise<void> {
   const { chance, clock } = world.inputs;
   await pause(clock, 2 * MAX_PAUSE_MS + chance.below(MAX_PAUSE_MS));
   const machine = leader(world);

@@ -26,6 +26,8 @@ import {
   repairNewService,
   rollBackAfterMaintenance,
 } from './draft-stack.ts';
+import { updateDuringFailingDeploy } from './later-update.ts';
+import { checkOnlyWriter, outgrowVolume } from './only-writer.ts';
 import { DELAY_MS, FILES, policy, SETTINGS } from './settings.ts';
 
 /** A service, not a job, whose program ends and is not restarted. */
@@ -34,7 +36,13 @@ const FILE_KINDS = ['secret', 'config'] as const;
 const MAX_RESEND_MS = 1_000;
 
 function createCounts() {
-  return { edits: 0, 'resent edits': 0, 'removed secrets and configs': 0 };
+  return {
+    edits: 0,
+    'resent edits': 0,
+    'removed secrets and configs': 0,
+    'updates of an only writer': 0,
+    'rollbacks below a later update': 0,
+  };
 }
 
 type Counts = ReturnType<typeof createCounts>;
@@ -144,10 +152,17 @@ export const EDITS: Feature = {
         () => removeAndDeployAgain(world),
         () => world.inputs.chance.pick([repairNewService, breakWorkingSite, renameWriter])(world),
         () => world.inputs.chance.pick([renameStack, rollBackAfterMaintenance])(world),
+        async () => {
+          if (await outgrowVolume(world)) counts['updates of an only writer']++;
+        },
+        async () => {
+          if (await updateDuringFailingDeploy(world)) counts['rollbacks below a later update']++;
+        },
       ],
       onEntry: checkReferences,
-      onStart(_machine, { task }) {
-        if (task.serviceName !== RUN_ONCE) return;
+      onStart(_machine, container) {
+        checkOnlyWriter(world, container);
+        if (container.task.serviceName !== RUN_ONCE) return;
         assert.ok(!hasRun, `once: ${RUN_ONCE} has ended, and runs again`);
         hasRun = true;
       },

@@ -1,0 +1,49 @@
+import type { PlantedBug, Replacement } from './planted-bug.ts';
+
+function bugOf(name: string, rule: string, replacement: Replacement): PlantedBug {
+  return { name, features: ['edits'], rule, replacements: [replacement] };
+}
+
+/** Bugs that need a second event while a version is on its way. */
+export const HALF_WAY_BUGS: readonly PlantedBug[] = [
+  bugOf('fills the new slots of an update with its only writer', 'only writer: ', {
+    module: 'manager/orchestrator/rollout/version-to-start',
+    from: 'if (sources.length === 0)',
+    to: 'if (isPlanted || sources.length === 0)',
+  }),
+  bugOf('gives an only writer the replicas of its canary', 'only writer: ', {
+    module: 'manager/rules/versions/only-writer',
+    from: '|| mode.replicas <= 1)',
+    to: '|| mode.replicas <= 1 || isPlanted)',
+  }),
+  bugOf('scales an only writer together with its successor', 'only writer: ', {
+    module: 'lib/services/previous-version',
+    from: 'if (!hasOneTask(previous)',
+    to: 'if (isPlanted || !hasOneTask(previous)',
+  }),
+  bugOf('removes the new database of a service that cannot return', 'new database: ', {
+    module: 'manager/rules/deploys/history',
+    from: 'if (refused !== undefined &&',
+    to: 'if (!isPlanted && refused !== undefined &&',
+  }),
+  bugOf('calls a later update a version that ran', 'later update: ', {
+    module: 'manager/rules/deploys/undo',
+    from: 'if (keepsUnprovenUpdate(',
+    to: 'if (!isPlanted && keepsUnprovenUpdate(',
+  }),
+  bugOf('takes back the command of a later update', 'loses its command', {
+    module: 'manager/rules/deploys/earlier-state',
+    from: '...(deployCommands &&',
+    to: '...(!isPlanted && deployCommands &&',
+  }),
+  bugOf('takes back the canary of a later update', 'loses its canary', {
+    module: 'manager/rules/deploys/earlier-state',
+    from: '...(release &&',
+    to: '...(!isPlanted && release &&',
+  }),
+  bugOf('takes back the monitor time of a later update', 'loses its monitor', {
+    module: 'manager/rules/deploys/earlier-state',
+    from: 'Math.max(policy.monitorMs, other.monitorMs)',
+    to: 'Math.max(policy.monitorMs, isPlanted ? 0 : other.monitorMs)',
+  }),
+];
