@@ -141,7 +141,12 @@ describe('the rollback of a failed deploy', () => {
 
   it('is not called complete while it awaits a promotion', async () => {
     const answers = [{ ...FAILED, rollbackId: 'd3' }, deploy(3, 'awaiting-promotion', [])];
-    const getDeploy = async () => ({ deploy: answers.shift(), progress: [], running: 0, total: 3 });
+    const getDeploy = async () => ({
+      deploy: answers.shift() ?? assert.fail(),
+      progress: [],
+      running: 0,
+      total: 3,
+    });
     const { stderr } = await skep('stack deploy -c - shop', { deployStack: stored, getDeploy });
     assert.match(stderr, /the rollback is not complete: .*skep service promote/);
     assert.doesNotMatch(stderr, /was rolled back/);
