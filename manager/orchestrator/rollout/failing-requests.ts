@@ -1,6 +1,8 @@
 // A rolling update has no limits of its own for requests, so it only fails if nearly all of them do.
 
-import type { Task } from '../../../lib/domain/objects.ts';
+import type { Service, Task } from '../../../lib/domain/objects.ts';
+import { withoutConstraints } from '../../../lib/placement/placement.ts';
+import { isSameTaskButForContents, isSameTaskSpec } from '../../../lib/services/file-versions.ts';
 import {
   type Answers,
   isWatchedUpdate,
@@ -46,18 +48,37 @@ function lastAnswersOf(window: LoadWindow, tasks: readonly Task[]): Answers {
   return answersWhere(window, (id) => ids.has(id));
 }
 
-/**
- * Reports whether the old version is no better. That takes proof, because its counts are lost with the node that had the
- * requests. Old tasks that still run count by themselves, because they share a fault that began during the update.
- */
+/** Reports whether the old version is no better. One that has never passed an update excuses nothing. */
 function isExcused(
-  { view, service }: ServicePass,
+  scope: ServicePass,
   window: LoadWindow,
   isOutdated: OutdatedCheck,
   sinceMs: number,
 ): boolean {
+  const { view, service } = scope;
   if (service.hasFailedRequests === true) return false;
   const outdated = view.tasksOfService(service.id).filter(isOutdated);
+  const proven = canFallBack(service) ? outdated.filter((task) => isOfPrevious(service, task)) : outdated;
+  return [outdated, proven].every((tasks) => areNoBetter(scope, window, tasks, sinceMs));
+}
+
+/** The previous version gets the secrets and configs that are rotated during an update, unless these are the update. */
+function isOfPrevious({ spec, previousSpec = spec }: Service, task: Task): boolean {
+  const [previous, own] = [withoutConstraints(previousSpec.task), withoutConstraints(task.spec)];
+  const isRotation = isSameTaskButForContents(previous, withoutConstraints(spec.task));
+  return isRotation ? isSameTaskSpec(previous, own) : isSameTaskButForContents(previous, own);
+}
+
+/**
+ * That takes proof, because the counts of tasks are lost with the node that had the requests. Old tasks that still run
+ * count by themselves, because they share a fault that began during the update.
+ */
+function areNoBetter(
+  { view, service }: ServicePass,
+  window: LoadWindow,
+  outdated: readonly Task[],
+  sinceMs: number,
+): boolean {
   const { specVersion = 0 } = outdated.findLast(({ runningSinceMs }) => runningSinceMs !== undefined) ?? {};
   const known = [
     lastAnswersOf(

@@ -94,6 +94,11 @@ describe('a rolling update whose version fails requests', () => {
     assert.equal(stateAfter({ last: { replaced: [10, 10] } }, serviceAfter({})), 'paused');
   });
 
+  it('fails also if it replaces a failing version that has had no verdict yet', () => {
+    const unjudged = serviceAfter({ last: { new: [9, 9] } });
+    assert.equal(stateAfter({ last: { replaced: [9, 9] } }, unjudged), 'paused');
+  });
+
   it('fails also if the history has lost the old task that had the requests', () => {
     assert.equal(stateAfter({ last: { replaced: [0, 0], removed: [0, 10] } }), 'paused');
   });
