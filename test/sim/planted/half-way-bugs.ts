@@ -18,8 +18,23 @@ export const HALF_WAY_BUGS: readonly PlantedBug[] = [
   }),
   bugOf('scales an only writer together with its successor', 'only writer: ', {
     module: 'lib/services/previous-version',
-    from: 'if (!hasOneTask(previous)',
-    to: 'if (isPlanted || !hasOneTask(previous)',
+    from: 'return hasOneTask(previous)',
+    to: 'return !isPlanted && hasOneTask(previous)',
+  }),
+  bugOf('returns an only writer with the replicas of its successor', 'only writer: ', {
+    module: 'manager/rules/deploys/earlier-state',
+    from: 'if (!hasOtherSources(',
+    to: 'if (isPlanted || !hasOtherSources(',
+  }),
+  bugOf('takes back the image of a later update', 'later update: ', {
+    module: 'manager/rules/deploys/earlier-state',
+    from: 'return !isSameVersion(withoutChange(',
+    to: 'return !isPlanted && !isSameVersion(withoutChange(',
+  }),
+  bugOf('completes a rollback whose canary is aborted', 'aborted canary: ', {
+    module: 'manager/rules/versions/service-progress',
+    from: '&& isReplaced !== true;',
+    to: '&& (isPlanted || isReplaced !== true);',
   }),
   bugOf('removes the new database of a service that cannot return', 'new database: ', {
     module: 'manager/rules/deploys/history',

@@ -51,6 +51,8 @@ interface Story {
   /** Whether the failing deploy takes a volume from the site, which cannot return beside a canary. */
   readonly dropsVolume: boolean;
   readonly addsDatabase: boolean;
+  /** Whether the failing deploy changes the image too. */
+  readonly changesImage: boolean;
   /** The version of the later update. */
   readonly version: number;
 }
@@ -62,6 +64,7 @@ function drawStory({ inputs: { chance }, versions }: World): Story {
     checkComesWith: chance.happens(0.75) ? 'deploy' : 'update',
     dropsVolume: chance.happens(0.5),
     addsDatabase: chance.happens(0.7),
+    changesImage: chance.happens(0.25),
     version: versions.add(check === 'command' ? 'unmigratable' : 'none'),
   };
 }
@@ -71,12 +74,12 @@ const isHanging: Filter = ({ task }) => task.spec.container.args[0] === HANG;
 
 /** Returns the ID of a deploy that changes the site, and waits for the command of the API. */
 async function beginDeploy(world: World, context: Context, story: Story): Promise<string> {
-  const { check, checkComesWith, dropsVolume, addsDatabase } = story;
+  const { check, checkComesWith, dropsVolume, addsDatabase, changesImage } = story;
   const site = newSpec(world, WEB, 2);
   const alone = withVolume({ ...site, mode: { kind: 'replicated', replicas: 1 } }, 'till_data');
   await deployAndWait(context, stackRequest(STACK, [dropsVolume ? alone : site, newSpec(world, API)]));
-  // An image that the deploy changed would return, also over that of the later update.
-  const changed = addsDatabase ? withContainer(site, { env: [NEEDS_DB] }) : site;
+  const next = changesImage ? withVersion(site, world.versions.add('none')) : site;
+  const changed = addsDatabase ? withContainer(next, { env: [NEEDS_DB] }) : next;
   const specs: readonly ServiceSpec[] = [
     checkComesWith === 'deploy' ? CHECKS[check](changed) : changed,
     { ...newSpec(world, API), deployCommands: { before: { command: [HANG] } } },
@@ -125,6 +128,20 @@ async function judge(world: World, { check, version }: Story): Promise<void> {
   );
 }
 
+/** Aborts the canary of the later update. A rollback that waited for it has then not brought the site back. */
+async function abortCanary(world: World, { control }: Context, deployId: string): Promise<void> {
+  const stateOfRollback = () =>
+    world.view?.deploys.get(world.view.deploys.get(deployId)?.rollbackId ?? '')?.state;
+  if (stateOfRollback() !== 'awaiting-promotion') return;
+  await control().abortService({ reference: WEB });
+  await pause(world.inputs.clock, ROLLOUT_MS);
+  const undone = findContainers(world, ({ task }) => task.spec.container.env.includes(NEEDS_DB));
+  assert.ok(
+    undone.length === 0 || stateOfRollback() !== 'succeeded',
+    `aborted canary: the rollback has succeeded, but ${WEB} runs what it took back`,
+  );
+}
+
 /** Updates a service while the deploy of its stack fails. Returns whether the managers then took that deploy back. */
 export async function updateDuringFailingDeploy(world: World): Promise<boolean> {
   const { chance, clock, log } = world.inputs;
@@ -137,11 +154,13 @@ export async function updateDuringFailingDeploy(world: World): Promise<boolean> 
       const deployId = await beginDeploy(world, context, story);
       await updateSite(world, context, story);
       await pause(clock, chance.below(MIGRATION_MS));
-      await happens(world, () => findContainers(world, isHanging).length > 0);
-      crashContainers(world, isHanging);
       const isTakenBack = () => world.view?.deploys.get(deployId)?.rollbackId !== undefined;
+      // An update that replaces a version before its rollout ends the deploy by itself.
+      await happens(world, () => isTakenBack() || findContainers(world, isHanging).length > 0);
+      crashContainers(world, isHanging);
       assert.ok(await happens(world, isTakenBack), `way back: the failed deploy of ${STACK} stays`);
       await judge(world, story);
+      await abortCanary(world, context, deployId);
     },
   );
   await runClient(world, `stack rm ${STACK}`, ({ control }) => control().removeStack({ reference: STACK }));

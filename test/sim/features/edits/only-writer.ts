@@ -42,12 +42,12 @@ export function checkOnlyWriter(world: World, container: Container): void {
   );
 }
 
-/** Returns a version without the volume and with more replicas, which mostly has to wait for something. */
+/** Returns a version without the volume, which mostly has more replicas, and has to wait for something. */
 function nextSpec(world: World): ServiceSpec {
   const { chance, log } = world.inputs;
   const flaw = chance.pick(['none', 'none', 'crashes', 'unmigratable'] as const);
   const spec = policy({ order: chance.pick(['start-first', 'stop-first']) })(
-    newSpec(world, DB, 2 + chance.below(2), flaw),
+    newSpec(world, DB, 1 + chance.below(3), flaw),
   );
   const update = { ...spec.update, failureAction: chance.pick(['pause', 'rollback'] as const) };
   const release = chance.happens(0.5) && chance.pick(RELEASES);
