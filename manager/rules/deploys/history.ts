@@ -1,11 +1,19 @@
 // What users ask about deploys, and the choice of those that a rollback takes back.
 
-import type { Change, Deploy, DeployPart, Node, Service, ServiceSpec } from '../../../lib/domain/objects.ts';
+import type {
+  Change,
+  Deploy,
+  DeployPart,
+  Node,
+  RecordedService,
+  Service,
+  ServiceSpec,
+} from '../../../lib/domain/objects.ts';
 import { failedPrecondition, notFound, SkepError } from '../../../lib/errors.ts';
 import { chosenPortText, unexposedPortWarnings } from '../../../lib/ingress/default-port.ts';
 import { DEFAULT_PORT } from '../../../lib/ingress/domain.ts';
 import { claimedAddresses } from '../../../lib/ingress/ingress.ts';
-import { shortList } from '../../../lib/lists.ts';
+import { groupBy, shortList } from '../../../lib/lists.ts';
 import { awaitedParts, hasChanges, hasEnded, isRemoval, isSameRun } from '../../../lib/services/deploys.ts';
 import { exposedPortsOf } from '../../../lib/services/exposed-ports.ts';
 import { isSameTaskButForContents } from '../../../lib/services/file-versions.ts';
@@ -324,9 +332,12 @@ function claimsOf(spec: ServiceSpec | undefined): readonly string[] {
   return [...REFERENCES.port(spec), ...claimedAddresses(spec), ...storageOf(spec), ...aliases];
 }
 
+/** What the deploys that are taken back have recorded, by the names of the services, oldest first. */
+type Records = ReadonlyMap<string, readonly RecordedService[]>;
+
 /** Returns the names of the services that the deploys created, and that have taken nothing from an earlier one. */
-function addedServices(view: StoreView, undone: readonly Deploy[]): readonly string[] {
-  const records = undone.flatMap(recordedServices);
+function addedServices(view: StoreView, byName: Records): readonly string[] {
+  const records = [...byName.values()].flat();
   const created = new Set(records.flatMap(({ name, change }) => (change === 'created' ? name : [])));
   const earlier = new Set(records.flatMap(({ name, before }) => (created.has(name) ? [] : claimsOf(before))));
   return [...created].filter((name) =>
@@ -334,29 +345,82 @@ function addedServices(view: StoreView, undone: readonly Deploy[]): readonly str
   );
 }
 
-/** Reports whether these deploys have changed the tasks of a service, and it does not have the earlier ones. */
-function staysChanged({ spec }: Service, undone: readonly Deploy[]): boolean {
-  const records = undone.flatMap(recordedServices).filter(({ name }) => name === spec.name);
+/** Reports whether the deploys have changed the tasks of a service, and it does not have the earlier ones. */
+function staysChanged({ spec }: Service, byName: Records): boolean {
+  const records = byName.get(spec.name) ?? [];
   const earlier = records[0]?.before?.task;
   const isNew = (one: ServiceSpec) => earlier === undefined || !isSameTaskButForContents(earlier, one.task);
   return isNew(spec) && records.some(({ after }) => after !== undefined && isNew(after));
 }
 
-/** Returns a service whose tasks from these deploys go on after `changes`, until a later update has passed. */
-function findUnreturned(changes: readonly Change[], undone: readonly Deploy[]): Service | undefined {
-  return changes
-    .flatMap((change) => (change.kind === 'put' && change.object.kind === 'service' ? change.object : []))
-    .find((service) => service.unproven === 'spec' && staysChanged(service, undone));
+/** Returns the services that have got a port, domain, alias or volume from this one, if they are new or have run with it. */
+function takersFrom(
+  view: StoreView,
+  { spec }: Service,
+  failed: Deploy,
+  records: Records,
+): readonly Service[] {
+  const earlierClaims = (name: string) => claimsOf(records.get(name)?.[0]?.before);
+  const given = earlierClaims(spec.name).filter((claim) => !claimsOf(spec).includes(claim));
+  return (given.length === 0 ? [] : awaitedParts(failed)).flatMap(({ id, name, result }) => {
+    const [service, first] = [view.services.get(id), records.get(name)?.[0]];
+    if (service === undefined || first === undefined) return [];
+    const got = claimsOf(service.spec).filter((claim) => !earlierClaims(name).includes(claim));
+    const mayStay = first.change === 'created' || result === 'new';
+    return mayStay && got.some((claim) => given.includes(claim)) ? service : [];
+  });
+}
+
+/** Returns a service whose tasks from the deploys go on after their rollback, until a later update has passed. */
+function findUnreturned(
+  view: StoreView,
+  rollback: Deploy,
+  changes: readonly Change[],
+  records: Records,
+): Service | undefined {
+  const written = changes.flatMap((change) =>
+    change.kind === 'put' && change.object.kind === 'service' ? change.object : [],
+  );
+  const unchanged = rollback.parts.flatMap(({ id, change }) =>
+    change === 'unchanged' ? (view.services.get(id) ?? []) : [],
+  );
+  return [...written, ...unchanged].find((one) => one.unproven === 'spec' && staysChanged(one, records));
 }
 
 /** Reports whether a later update, which has not failed, has changed a setting of the tasks that these deploys changed too. */
-function isOverwritten(view: StoreView, { id, name }: DeployPart, undone: readonly Deploy[]): boolean {
-  const [service, last] = [view.services.get(id), view.deploysBy.ofService(id).at(-1)];
+function isOverwritten(
+  view: StoreView,
+  part: DeployPart,
+  undone: readonly Deploy[],
+  byName: Records,
+): boolean {
+  const [service, last] = [view.services.get(part.id), view.deploysBy.ofService(part.id).at(-1)];
   if (service === undefined || undone.some((deploy) => deploy.id === last?.id)) return false;
   if (outcomeOf(view, service) === 'failed') return false;
-  const records = undone.flatMap(recordedServices).filter((record) => record.name === name);
+  const records = byName.get(part.name) ?? [];
   const [before, after] = [records[0]?.before, records.at(-1)?.after];
   return before !== undefined && after !== undefined && losesLaterChange(service.spec, before, after);
+}
+
+function changedAgain(
+  view: StoreView,
+  undone: readonly Deploy[],
+  records: Records,
+  keptIds: ReadonlySet<string>,
+): readonly DeployPart[] {
+  const failed = undone.at(-1);
+  // A new content is no deploy, so nobody would watch the version that it was added to.
+  const isOthers = (id: string) =>
+    !view.services.has(id) || view.deploysBy.ofService(id).at(-1)?.id !== failed?.id;
+  const isTakenOver = ({ kind, name, change }: DeployPart) =>
+    kind === 'service' &&
+    change !== 'unchanged' &&
+    view.servicesBy.named(name).some(({ id }) => keptIds.has(id));
+  return [
+    ...(failed?.parts ?? []).filter(({ id, result }) => result === 'replaced' && isOthers(id)),
+    ...undone.flatMap(awaitedParts).filter((part) => isOverwritten(view, part, undone, records)),
+    ...undone.flatMap(({ parts }) => parts.filter(isTakenOver)),
+  ];
 }
 
 export function fitsInEntry(view: StoreView, changes: readonly Change[]): boolean {
@@ -375,19 +439,9 @@ export function automaticRollback(view: StoreView, context: RuleContext, failed:
   if (failed.wayBack === 'first') return staying('this is the first deploy');
   if (failed.wayBack !== 'recorded') return staying('the deploy is too large');
   const undone = withOvertaken(view, failed);
-  // A new content is no deploy, so nobody would watch the version that it was added to.
-  const isOthers = (id: string) =>
-    !view.services.has(id) || view.deploysBy.ofService(id).at(-1)?.id !== failed.id;
+  const records = groupBy(undone.flatMap(recordedServices), ({ name }) => name);
   const keptIds = takenOverIds(view, failed);
-  const isTakenOver = ({ kind, name, change }: DeployPart) =>
-    kind === 'service' &&
-    change !== 'unchanged' &&
-    view.servicesBy.named(name).some(({ id }) => keptIds.has(id));
-  const replaced = [
-    ...failed.parts.filter(({ id, result }) => result === 'replaced' && isOthers(id)),
-    ...undone.flatMap(awaitedParts).filter((part) => isOverwritten(view, part, undone)),
-    ...undone.flatMap(({ parts }) => parts.filter(isTakenOver)),
-  ];
+  const replaced = changedAgain(view, undone, records, keptIds);
   const kept = new Set(
     replaced.map(({ name }) => `service ${name} is not rolled back, because it was changed again`),
   );
@@ -396,8 +450,9 @@ export function automaticRollback(view: StoreView, context: RuleContext, failed:
   );
   if (failed.scope === 'service' && replaced.length > 0)
     return staying('another change has replaced this one');
+  const added = addedServices(view, records);
   const keepAddedFor = ({ spec }: Service): boolean => {
-    const names = addedServices(view, undone).filter((one) => !skipped.has(one.toLowerCase()));
+    const names = added.filter((one) => !skipped.has(one.toLowerCase()));
     for (const name of names) {
       skipped.set(name.toLowerCase(), undefined);
       kept.add(`service ${name} stays, because ${spec.name} cannot return and may need it`);
@@ -405,14 +460,25 @@ export function automaticRollback(view: StoreView, context: RuleContext, failed:
     return names.length > 0;
   };
   // The file of a later deploy names what its services need.
-  for (const service of replaced.flatMap(({ id }) => (keptIds.has(id) ? [] : (view.services.get(id) ?? []))))
-    if (staysChanged(service, undone)) keepAddedFor(service);
+  const left = replaced.flatMap(({ id }) => (keptIds.has(id) ? [] : (view.services.get(id) ?? [])));
+  for (const service of left) {
+    if (staysChanged(service, records)) keepAddedFor(service);
+    for (const taker of takersFrom(view, service, failed, records)) {
+      const { name } = taker.spec;
+      if (skipped.has(name.toLowerCase())) continue;
+      skipped.set(name.toLowerCase(), undefined);
+      kept.add(
+        `service ${name} stays, because it has a port, domain, alias or volume of ${service.spec.name}`,
+      );
+      left.push(taker);
+    }
+  }
   const returnsTo = failed.number - undone.length;
   const undo = { last: failed, undone, returnsTo, isAutomatic: true, skipped, keptIds };
   for (let refusals = 0; ; refusals++) {
     try {
       const { changes, result } = undoRule(view, { ...context, author: 'automatic rollback' }, undo);
-      const unreturned = findUnreturned(changes, undone);
+      const unreturned = findUnreturned(view, result.deploy, changes, records);
       if (unreturned !== undefined && keepAddedFor(unreturned)) continue;
       if (failed.scope === 'stack') requireFreeStorage(view, undo, result.deploy, changes);
       if (!fitsInEntry(view, changes)) return staying('the deploy is too large');

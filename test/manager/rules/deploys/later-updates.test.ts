@@ -11,17 +11,21 @@ function withContainer(spec: ServiceSpec, change: object): ServiceSpec {
   return { ...spec, task: { ...spec.task, container: { ...spec.task.container, ...change } } };
 }
 
+type Edit = (spec: ServiceSpec) => ServiceSpec;
+
+function updateDuringDeploy(edit: Edit, deploy = {}) {
+  const web = { image: 'web:2', environment: ['V=2'], volumes: ['files:/files'], deploy: { replicas: 2 } };
+  const first = { web: { image: 'web:1', environment: ['V=1'], deploy } };
+  return updateBetween(first, { web, db: { image: 'db:1' } }, edit);
+}
+
 /** Updates `web` after its rollout, in a deploy that then fails by its timeout. */
-async function updateDuringDeploy(edit: (spec: ServiceSpec) => ServiceSpec, deploy = {}) {
+async function updateBetween(first: object, second: object, edit: Edit) {
   const app = openApplication();
-  const web = { image: 'web:1', environment: ['V=1'], deploy };
-  await app.deploy({ services: { web, api: { image: 'api:1' } } });
-  const services = {
-    web: { image: 'web:2', environment: ['V=2'], volumes: ['files:/files'], deploy: { replicas: 2 } },
-    api: { image: 'api:slow', 'x-before-deploy': 'migrate' },
-    db: { image: 'db:1' },
-  };
-  const { id } = await app.deploy({ services, volumes: { files: {} } }, OR_BACK);
+  const volumes = { files: {} };
+  await app.deploy({ services: { ...first, api: { image: 'api:1' } }, volumes });
+  const services = { ...second, api: { image: 'api:slow', 'x-before-deploy': 'migrate' } };
+  const { id } = await app.deploy({ services, volumes }, OR_BACK);
   const request = { reference: 'app_web', version: 0, rollback: false, spec: edit(app.service('web').spec) };
   app.ask((view, by) => withDeploy(view, by, updateServiceRule(view, by, request), { action: 'deploy' }));
   app.wait();
@@ -51,6 +55,35 @@ describe('an automatic rollback after an update of the same service', () => {
       assert.deepEqual(app.running().slice(0, 2), ['api:1', 'db:1']);
     });
   }
+
+  for (const [what, claim] of Object.entries({
+    port: { ports: ['8080:80'] },
+    domain: { 'x-ingress': { domains: ['shop.test:80'] } },
+    volume: { volumes: ['files:/files'] },
+  })) {
+    for (const [which, others] of Object.entries({ new: {}, earlier: { next: { image: 'next:1' } } })) {
+      it(`leaves the ${which} service that has got the ${what} of one that stays`, async () => {
+        const app = await updateBetween(
+          { web: { image: 'web:1', ...claim }, ...others },
+          { web: { image: 'web:2' }, next: { image: 'next:2', ...claim } },
+          (spec) => withImage(spec, 'web:3'),
+        );
+        assert.deepEqual(app.running(), ['api:1', 'next:2', 'web:3']);
+        assert.match(app.warnings.join(), /app_next stays, because it has .* of app_web/);
+        assert.equal(app.stateOf(app.rollbackId), 'succeeded');
+      });
+    }
+  }
+
+  it('leaves the new database to tasks that are held by an update with nothing to take back', async () => {
+    const web = { image: 'web:1', 'x-before-deploy': 'migrate' };
+    const app = await updateBetween(
+      { web },
+      { web: { ...web, environment: ['DATABASE=db'] }, db: { image: 'db:1' } },
+      (spec) => withContainer(spec, { image: 'web:unmigrated', env: [] }),
+    );
+    assert.deepEqual(app.running(), ['api:1', 'db:1', 'web:1']);
+  });
 
   it('takes back the rest if the update has changed another variable', async () => {
     const app = await updateDuringDeploy((spec) => withContainer(spec, { env: ['V=2', 'X=1'] }));
