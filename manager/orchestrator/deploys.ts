@@ -8,8 +8,9 @@ import { shortList } from '../../lib/lists.ts';
 import { isHeldBack } from '../../lib/services/deploy-commands.ts';
 import { awaitedParts, hasEnded, isRemoval } from '../../lib/services/deploys.ts';
 import { formatDuration, MINUTE_MS } from '../../lib/text/units.ts';
+import { automaticRollback, laterDeploys } from '../rules/deploys/automatic-rollback.ts';
 import { returnHandovers } from '../rules/deploys/handovers.ts';
-import { automaticRollback, laterDeploys, surplusOf } from '../rules/deploys/history.ts';
+import { surplusOf } from '../rules/deploys/history.ts';
 import {
   hasLastChanges,
   hasRemovalsLeft,

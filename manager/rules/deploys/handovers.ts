@@ -19,7 +19,8 @@ import type { StoreView } from '../../store/store.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
 import { wayToHost } from '../services/ordinary-fields.ts';
 import { canRunBeside } from '../stacks/stack-domains.ts';
-import { fitsInEntry, MAX_SHOWN_SERVICES, storageOf } from './history.ts';
+import { fitsInEntry, storageOf } from './automatic-rollback.ts';
+import { MAX_SHOWN_SERVICES } from './history.ts';
 import { undoRule } from './undo.ts';
 
 interface Handover {

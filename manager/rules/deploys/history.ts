@@ -1,26 +1,13 @@
-// What users ask about deploys, and the choice of those that a rollback takes back.
+// What users ask about deploys, and the choice of those that `stack rollback` takes back.
 
-import type {
-  Change,
-  Deploy,
-  DeployPart,
-  Node,
-  RecordedService,
-  Service,
-  ServiceSpec,
-} from '../../../lib/domain/objects.ts';
-import { failedPrecondition, notFound, SkepError } from '../../../lib/errors.ts';
+import type { Deploy, Node, ServiceSpec } from '../../../lib/domain/objects.ts';
+import { failedPrecondition, notFound } from '../../../lib/errors.ts';
 import { chosenPortText, unexposedPortWarnings } from '../../../lib/ingress/default-port.ts';
 import { DEFAULT_PORT } from '../../../lib/ingress/domain.ts';
-import { claimedAddresses } from '../../../lib/ingress/ingress.ts';
-import { groupBy, shortList } from '../../../lib/lists.ts';
+import { shortList } from '../../../lib/lists.ts';
 import { awaitedParts, hasChanges, hasEnded, isRemoval, isSameRun } from '../../../lib/services/deploys.ts';
 import { exposedPortsOf } from '../../../lib/services/exposed-ports.ts';
-import { isSameTaskButForContents } from '../../../lib/services/file-versions.ts';
 import { imageVolumeWarnings } from '../../../lib/services/hidden-volumes.ts';
-import { REFERENCES } from '../../../lib/services/references.ts';
-import { wantsNoTasks } from '../../../lib/services/service-mode.ts';
-import { mountsOf } from '../../../lib/services/sidecars.ts';
 import { MIGRATION_LABEL, OPENING_STEP } from '../../../lib/text/labels.ts';
 import type {
   DeployReport,
@@ -29,20 +16,15 @@ import type {
   StackPart,
   StackRollback,
 } from '../../../proto/messages.ts';
-import { asReadFromLog } from '../../store/core/logged-changes.ts';
 import { requireAbility } from '../../store/core/manager-formats.ts';
-import { countedChanges, MAX_CHANGES_PER_ENTRY, MAX_ENTRY_BYTES } from '../../store/core/pending-entry.ts';
 import type { StoreView } from '../../store/store.ts';
 import { findService } from '../find.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
-import { decideAbout } from '../rule.ts';
 import { servicesOfStack } from '../stacks/stack-services.ts';
-import { outcomeOf } from '../versions/service-revisions.ts';
 import { recordedServices } from '../web/past-sites.ts';
-import { losesLaterChange, namesAfter } from './earlier-state.ts';
-import { historyAround } from './new-deploy.ts';
+import { namesAfter } from './earlier-state.ts';
 import { createStandings, progressOfPart } from './standing.ts';
-import { type Undo, undoRule } from './undo.ts';
+import { undoRule } from './undo.ts';
 
 const MAX_DEPLOYS_OF_STACK = 50;
 const MAX_DEPLOYS_OF_SERVICE = 10;
@@ -50,8 +32,6 @@ const MAX_HISTORY_BYTES = 4 * 1_024 * 1_024;
 /** About what a part takes in the log. */
 const PART_BYTES = 100;
 export const MAX_SHOWN_SERVICES = 20;
-/** Each one costs the leader another try. */
-const MAX_REFUSED_SERVICES = 20;
 
 /** Returns the ended deploys for which the history has no room. */
 export function surplusOf(history: readonly Deploy[]): readonly Deploy[] {
@@ -253,245 +233,4 @@ export function rollBackStackRule(
   );
   const services = awaitedParts(deploy).flatMap(({ id }) => written.get(id) ?? []);
   return { changes, result: { to, newest: last.number, parts, services, warnings, deployId: deploy.id } };
-}
-
-/** Returns the deploy with those before it that asked for a rollback, and whose place it took before they had one. */
-function withOvertaken(view: StoreView, failed: Deploy): readonly Deploy[] {
-  const earlier = historyAround(view, failed).filter(({ number }) => number < failed.number);
-  const isOvertaken = ({ scope, rollbackOnFailure, wayBack, state, rollbackId, isLimited }: Deploy) =>
-    // An operator may have changed what a deployer must not change back.
-    (isLimited === true || failed.isLimited !== true) &&
-    scope === 'stack' &&
-    rollbackOnFailure &&
-    wayBack === 'recorded' &&
-    state !== 'succeeded' &&
-    rollbackId === undefined;
-  if (failed.scope === 'service') return [failed];
-  return [...earlier.slice(earlier.findLastIndex((one) => !isOvertaken(one)) + 1), failed];
-}
-
-/** Returns the deploys of the whole stack that began after this one. */
-export function laterDeploys(view: StoreView, deploy: Deploy): readonly Deploy[] {
-  return historyAround(view, deploy).filter(
-    ({ number, scope }) => number > deploy.number && scope === 'stack',
-  );
-}
-
-/** Returns the IDs of what later deploys have named, and of the files of their services. */
-function takenOverIds(view: StoreView, deploy: Deploy): ReadonlySet<string> {
-  const ids = laterDeploys(view, deploy).flatMap(({ parts }) => parts.map(({ id }) => id));
-  const specs = ids.flatMap((id) => view.services.get(id)?.spec ?? []);
-  return new Set([
-    ...ids,
-    ...specs.flatMap((spec) => [...REFERENCES.secret(spec), ...REFERENCES.config(spec)]),
-  ]);
-}
-
-export function storageOf(spec: ServiceSpec | undefined): readonly string[] {
-  return (spec === undefined ? [] : mountsOf(spec.task)).flatMap((mount) =>
-    mount.kind === 'tmpfs' || mount.readOnly || mount.source === '' ? [] : mount.source,
-  );
-}
-
-/** Throws, with the service as the subject, if one would return to files that a service which stays has got since. */
-function requireFreeStorage(
-  view: StoreView,
-  { last, returnsTo }: Undo,
-  { parts }: Deploy,
-  changes: readonly Change[],
-): void {
-  const usedBy = (spec?: ServiceSpec) =>
-    spec && wantsNoTasks(spec) && !spec.autoscale ? [] : storageOf(spec);
-  const records = historyAround(view, last)
-    .filter(({ number }) => number > returnsTo)
-    .flatMap(recordedServices);
-  const takers = [...servicesOfStack(view, last.stack).values()].flatMap(({ id, spec }) => {
-    const first = records.find(({ name }) => name === spec.name);
-    if (first === undefined || parts.some((part) => part.id === id && part.change !== 'unchanged')) return [];
-    return usedBy(spec).flatMap((source) =>
-      usedBy(first.before).includes(source) ? [] : { source, name: spec.name },
-    );
-  });
-  for (const change of changes) {
-    if (change.kind !== 'put' || change.object.kind !== 'service') continue;
-    const { id, spec } = change.object;
-    const [before, after] = [usedBy(view.services.get(id)?.spec), usedBy(spec)];
-    const taker = takers.find(({ source }) => after.includes(source) && !before.includes(source));
-    if (taker === undefined) continue;
-    decideAbout(spec.name, () => {
-      throw failedPrecondition(
-        `service "${spec.name}" cannot return: ${taker.name} now writes to its files in ${taker.source}`,
-      );
-    });
-  }
-}
-
-function claimsOf(spec: ServiceSpec | undefined): readonly string[] {
-  if (spec === undefined) return [];
-  const aliases = spec.task.networks.flatMap((network) => network.aliases.map((alias) => `alias ${alias}`));
-  return [...REFERENCES.port(spec), ...claimedAddresses(spec), ...storageOf(spec), ...aliases];
-}
-
-/** What the deploys that are taken back have recorded, by the names of the services, oldest first. */
-type Records = ReadonlyMap<string, readonly RecordedService[]>;
-
-/** Returns the names of the services that the deploys created, and that have taken nothing from an earlier one. */
-function addedServices(view: StoreView, byName: Records): readonly string[] {
-  const records = [...byName.values()].flat();
-  const created = new Set(records.flatMap(({ name, change }) => (change === 'created' ? name : [])));
-  const earlier = new Set(records.flatMap(({ name, before }) => (created.has(name) ? [] : claimsOf(before))));
-  return [...created].filter((name) =>
-    view.servicesBy.named(name).some(({ spec }) => !claimsOf(spec).some((claim) => earlier.has(claim))),
-  );
-}
-
-/** Reports whether the deploys have changed the tasks of a service, and it does not have the earlier ones. */
-function staysChanged({ spec }: Service, byName: Records): boolean {
-  const records = byName.get(spec.name) ?? [];
-  const earlier = records[0]?.before?.task;
-  const isNew = (one: ServiceSpec) => earlier === undefined || !isSameTaskButForContents(earlier, one.task);
-  return isNew(spec) && records.some(({ after }) => after !== undefined && isNew(after));
-}
-
-/** Returns the services that have got a port, domain, alias or volume from this one, if they are new or have run with it. */
-function takersFrom(
-  view: StoreView,
-  { spec }: Service,
-  failed: Deploy,
-  records: Records,
-): readonly Service[] {
-  const earlierClaims = (name: string) => claimsOf(records.get(name)?.[0]?.before);
-  const given = earlierClaims(spec.name).filter((claim) => !claimsOf(spec).includes(claim));
-  return (given.length === 0 ? [] : awaitedParts(failed)).flatMap(({ id, name, result }) => {
-    const [service, first] = [view.services.get(id), records.get(name)?.[0]];
-    if (service === undefined || first === undefined) return [];
-    const got = claimsOf(service.spec).filter((claim) => !earlierClaims(name).includes(claim));
-    const mayStay = first.change === 'created' || result === 'new';
-    return mayStay && got.some((claim) => given.includes(claim)) ? service : [];
-  });
-}
-
-/** Returns a service whose tasks from the deploys go on after their rollback, until a later update has passed. */
-function findUnreturned(
-  view: StoreView,
-  rollback: Deploy,
-  changes: readonly Change[],
-  records: Records,
-): Service | undefined {
-  const written = changes.flatMap((change) =>
-    change.kind === 'put' && change.object.kind === 'service' ? change.object : [],
-  );
-  const unchanged = rollback.parts.flatMap(({ id, change }) =>
-    change === 'unchanged' ? (view.services.get(id) ?? []) : [],
-  );
-  return [...written, ...unchanged].find((one) => one.unproven === 'spec' && staysChanged(one, records));
-}
-
-/** Reports whether a later update, which has not failed, has changed a setting of the tasks that these deploys changed too. */
-function isOverwritten(
-  view: StoreView,
-  part: DeployPart,
-  undone: readonly Deploy[],
-  byName: Records,
-): boolean {
-  const [service, last] = [view.services.get(part.id), view.deploysBy.ofService(part.id).at(-1)];
-  if (service === undefined || undone.some((deploy) => deploy.id === last?.id)) return false;
-  if (outcomeOf(view, service) === 'failed') return false;
-  const records = byName.get(part.name) ?? [];
-  const [before, after] = [records[0]?.before, records.at(-1)?.after];
-  return before !== undefined && after !== undefined && losesLaterChange(service.spec, before, after);
-}
-
-function changedAgain(
-  view: StoreView,
-  undone: readonly Deploy[],
-  records: Records,
-  keptIds: ReadonlySet<string>,
-): readonly DeployPart[] {
-  const failed = undone.at(-1);
-  // A new content is no deploy, so nobody would watch the version that it was added to.
-  const isOthers = (id: string) =>
-    !view.services.has(id) || view.deploysBy.ofService(id).at(-1)?.id !== failed?.id;
-  const isTakenOver = ({ kind, name, change }: DeployPart) =>
-    kind === 'service' &&
-    change !== 'unchanged' &&
-    view.servicesBy.named(name).some(({ id }) => keptIds.has(id));
-  return [
-    ...(failed?.parts ?? []).filter(({ id, result }) => result === 'replaced' && isOthers(id)),
-    ...undone.flatMap(awaitedParts).filter((part) => isOverwritten(view, part, undone, records)),
-    ...undone.flatMap(({ parts }) => parts.filter(isTakenOver)),
-  ];
-}
-
-export function fitsInEntry(view: StoreView, changes: readonly Change[]): boolean {
-  const counted = countedChanges(changes);
-  return (
-    counted.length <= MAX_CHANGES_PER_ENTRY && asReadFromLog(counted, view, false).bytes <= MAX_ENTRY_BYTES
-  );
-}
-
-/** Takes back as much of a failed deploy as can return. The result is that deploy, with its rollback or the obstacle. */
-export function automaticRollback(view: StoreView, context: RuleContext, failed: Deploy): Outcome<Deploy> {
-  const staying = (reason: string) => ({
-    changes: [],
-    result: { ...failed, warnings: [...failed.warnings, `nothing is rolled back: ${reason}`] },
-  });
-  if (failed.wayBack === 'first') return staying('this is the first deploy');
-  if (failed.wayBack !== 'recorded') return staying('the deploy is too large');
-  const undone = withOvertaken(view, failed);
-  const records = groupBy(undone.flatMap(recordedServices), ({ name }) => name);
-  const keptIds = takenOverIds(view, failed);
-  const replaced = changedAgain(view, undone, records, keptIds);
-  const kept = new Set(
-    replaced.map(({ name }) => `service ${name} is not rolled back, because it was changed again`),
-  );
-  const skipped = new Map<string, string | undefined>(
-    replaced.map(({ name }) => [name.toLowerCase(), undefined]),
-  );
-  if (failed.scope === 'service' && replaced.length > 0)
-    return staying('another change has replaced this one');
-  const added = addedServices(view, records);
-  const keepAddedFor = ({ spec }: Service): boolean => {
-    const names = added.filter((one) => !skipped.has(one.toLowerCase()));
-    for (const name of names) {
-      skipped.set(name.toLowerCase(), undefined);
-      kept.add(`service ${name} stays, because ${spec.name} cannot return and may need it`);
-    }
-    return names.length > 0;
-  };
-  // The file of a later deploy names what its services need.
-  const left = replaced.flatMap(({ id }) => (keptIds.has(id) ? [] : (view.services.get(id) ?? [])));
-  for (const service of left) {
-    if (staysChanged(service, records)) keepAddedFor(service);
-    for (const taker of takersFrom(view, service, failed, records)) {
-      const { name } = taker.spec;
-      if (skipped.has(name.toLowerCase())) continue;
-      skipped.set(name.toLowerCase(), undefined);
-      kept.add(
-        `service ${name} stays, because it has a port, domain, alias or volume of ${service.spec.name}`,
-      );
-      left.push(taker);
-    }
-  }
-  const returnsTo = failed.number - undone.length;
-  const undo = { last: failed, undone, returnsTo, isAutomatic: true, skipped, keptIds };
-  for (let refusals = 0; ; refusals++) {
-    try {
-      const { changes, result } = undoRule(view, { ...context, author: 'automatic rollback' }, undo);
-      const unreturned = findUnreturned(view, result.deploy, changes, records);
-      if (unreturned !== undefined && keepAddedFor(unreturned)) continue;
-      if (failed.scope === 'stack') requireFreeStorage(view, undo, result.deploy, changes);
-      if (!fitsInEntry(view, changes)) return staying('the deploy is too large');
-      const warnings = [...failed.warnings, ...[...kept, ...result.warnings].slice(0, MAX_SHOWN_SERVICES)];
-      return { changes, result: { ...failed, rollbackId: result.deploy.id, warnings } };
-    } catch (thrown) {
-      if (!(thrown instanceof SkepError)) throw thrown;
-      const key = thrown.subject?.toLowerCase();
-      if (key === undefined || skipped.has(key) || refusals >= MAX_REFUSED_SERVICES)
-        return staying(thrown.message);
-      skipped.set(key, thrown.message);
-      const [refused] = view.servicesBy.named(key);
-      if (refused !== undefined && refused.prunedUntilMs === undefined) keepAddedFor(refused);
-    }
-  }
 }

@@ -37,7 +37,7 @@ export const HALF_WAY_BUGS: readonly PlantedBug[] = [
     to: '&& (isPlanted || isReplaced !== true);',
   }),
   bugOf('removes the new database of a service that cannot return', 'new database: ', {
-    module: 'manager/rules/deploys/history',
+    module: 'manager/rules/deploys/automatic-rollback',
     from: 'if (refused !== undefined &&',
     to: 'if (!isPlanted && refused !== undefined &&',
   }),

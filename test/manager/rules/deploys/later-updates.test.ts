@@ -85,6 +85,20 @@ describe('an automatic rollback after an update of the same service', () => {
     assert.deepEqual(app.running(), ['api:1', 'db:1', 'web:1']);
   });
 
+  it('leaves the new database to tasks that run beside a canary of the earlier version', async () => {
+    const web = { image: 'web:1', deploy: { replicas: 2 } };
+    const app = await updateBetween(
+      { web },
+      { web: { ...web, environment: ['DATABASE=db'] }, db: { image: 'db:1' } },
+      (spec) => ({
+        ...withContainer(spec, { env: [] }),
+        release: { kind: 'canary', steps: [50], promote: 'manual' },
+        update: { ...spec.update, order: 'start-first' },
+      }),
+    );
+    assert.deepEqual(app.running(), ['api:1', 'db:1', 'web:1']);
+  });
+
   it('takes back the rest if the update has changed another variable', async () => {
     const app = await updateDuringDeploy((spec) => withContainer(spec, { env: ['V=2', 'X=1'] }));
     assert.deepEqual([app.container().image, app.container().env], ['web:1', ['V=1', 'X=1']]);
