@@ -4,17 +4,23 @@ import type {
   Change,
   Deploy,
   DeployPart,
+  PortConfig,
   RecordedService,
   Service,
   ServiceSpec,
 } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, SkepError } from '../../../lib/errors.ts';
-import { claimedAddresses } from '../../../lib/ingress/ingress.ts';
-import { groupBy } from '../../../lib/lists.ts';
+import {
+  BLANK_INGRESS,
+  claimedAddresses,
+  isWebService,
+  webSettingsOf,
+} from '../../../lib/ingress/ingress.ts';
+import { groupBy, shortList } from '../../../lib/lists.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { awaitedParts } from '../../../lib/services/deploys.ts';
 import { isSameTaskButForContents } from '../../../lib/services/file-versions.ts';
-import { REFERENCES } from '../../../lib/services/references.ts';
+import { portReference, REFERENCES } from '../../../lib/services/references.ts';
 import { wantsNoTasks } from '../../../lib/services/service-mode.ts';
 import { mountsOf } from '../../../lib/services/sidecars.ts';
 import { asReadFromLog } from '../../store/core/logged-changes.ts';
@@ -113,14 +119,14 @@ function claimsOf(spec: ServiceSpec | undefined): readonly string[] {
 /** What the deploys that are taken back have recorded, by the names of the services, oldest first. */
 type Records = ReadonlyMap<string, readonly RecordedService[]>;
 
-/** Returns the names of the services that the deploys created, and that have taken nothing from an earlier one. */
-function addedServices(view: StoreView, byName: Records): readonly string[] {
+/** Returns the services that the deploys created, and that have taken nothing from an earlier one. */
+function addedServices(view: StoreView, byName: Records): readonly Service[] {
   const records = [...byName.values()].flat();
   const created = new Set(records.flatMap(({ name, change }) => (change === 'created' ? name : [])));
   const earlier = new Set(records.flatMap(({ name, before }) => (created.has(name) ? [] : claimsOf(before))));
-  return [...created].filter((name) =>
-    view.servicesBy.named(name).some(({ spec }) => !claimsOf(spec).some((claim) => earlier.has(claim))),
-  );
+  return [...created]
+    .flatMap((name) => view.servicesBy.named(name))
+    .filter(({ spec }) => !claimsOf(spec).some((claim) => earlier.has(claim)));
 }
 
 /** Reports whether the deploys have changed the tasks of a service, and it does not have the earlier ones. */
@@ -207,6 +213,36 @@ function changedAgain(
   ];
 }
 
+/** Returns what decides who reaches a service, by names for users. Where its tasks listen belongs to their version. */
+function exposureOf(spec: ServiceSpec | undefined): ReadonlyMap<string, unknown> {
+  if (spec === undefined) return new Map();
+  const { ingress = BLANK_INGRESS, labels } = webSettingsOf(spec);
+  const { routes, maintenance: _, ...settings } = ingress;
+  const ofDomains = routes.flatMap(({ settings: own }) => own ?? []);
+  const routing = Object.entries(labels).filter(([label]) => !/\.server\.port$/i.test(label));
+  const nameOf = (port: PortConfig) =>
+    `port ${portReference({ ...port, publishedPort: port.publishedPort || port.targetPort })}`;
+  return new Map<string, unknown>([
+    ...spec.endpoint.ports.map((port) => [nameOf(port), port.access ?? 'public'] as const),
+    ...claimedAddresses(spec).map((address) => [address, 'served'] as const),
+    ...(isWebService(spec)
+      ? [['its web settings', [settings, ofDomains, Object.fromEntries(routing)]] as const]
+      : []),
+  ]);
+}
+
+/** Returns why the rollback fails if this service stays: the deploys have opened or closed something, and that stays too. */
+function whyIncomplete({ spec }: Service, byName: Records): string | undefined {
+  const records = byName.get(spec.name) ?? [];
+  const [before, after] = [exposureOf(records[0]?.before), exposureOf(records.at(-1)?.after)];
+  const today = exposureOf(spec);
+  const left = [...new Set([...before.keys(), ...after.keys()])].filter((name) =>
+    [after, today].every((later) => !isSameData(before.get(name), later.get(name))),
+  );
+  if (left.length === 0) return undefined;
+  return `it stays as it is, although the deploy has changed ${shortList(left)}; deploy the files that you want`;
+}
+
 export function fitsInEntry(view: StoreView, changes: readonly Change[]): boolean {
   const counted = countedChanges(changes);
   return (
@@ -226,36 +262,38 @@ export function automaticRollback(view: StoreView, context: RuleContext, failed:
   const records = groupBy(undone.flatMap(recordedServices), ({ name }) => name);
   const keptIds = takenOverIds(view, failed);
   const replaced = changedAgain(view, undone, records, keptIds);
+  if (failed.scope === 'service' && replaced.length > 0)
+    return staying('another change has replaced this one');
   const kept = new Set(
     replaced.map(({ name }) => `service ${name} is not rolled back, because it was changed again`),
   );
   const skipped = new Map<string, string | undefined>(
     replaced.map(({ name }) => [name.toLowerCase(), undefined]),
   );
-  if (failed.scope === 'service' && replaced.length > 0)
-    return staying('another change has replaced this one');
+  const keep = (service: Service, reason: string): boolean => {
+    const { name } = service.spec;
+    if (skipped.has(name.toLowerCase())) return false;
+    skipped.set(name.toLowerCase(), whyIncomplete(service, records));
+    kept.add(`service ${name} stays, because ${reason}`);
+    return true;
+  };
   const added = addedServices(view, records);
-  const keepAddedFor = ({ spec }: Service): boolean => {
-    const names = added.filter((one) => !skipped.has(one.toLowerCase()));
-    for (const name of names) {
-      skipped.set(name.toLowerCase(), undefined);
-      kept.add(`service ${name} stays, because ${spec.name} cannot return and may need it`);
+  const keepAddedFor = ({ spec }: Service): boolean =>
+    added.filter((service) => keep(service, `${spec.name} cannot return and may need it`)).length > 0;
+  const keepTakersFrom = (giver: Service): void => {
+    for (const taker of takersFrom(view, giver, failed, records)) {
+      if (!keep(taker, `it has a port, domain, alias or volume of ${giver.spec.name}`)) continue;
+      if (staysChanged(taker.spec, records)) keepAddedFor(taker);
+      keepTakersFrom(taker);
     }
-    return names.length > 0;
   };
   // The file of a later deploy names what its services need.
-  const left = replaced.flatMap(({ id }) => (keptIds.has(id) ? [] : (view.services.get(id) ?? [])));
-  for (const service of left) {
+  for (const service of replaced.flatMap(({ id }) =>
+    keptIds.has(id) ? [] : (view.services.get(id) ?? []),
+  )) {
+    skipped.set(service.spec.name.toLowerCase(), whyIncomplete(service, records));
     if (staysChanged(service.spec, records)) keepAddedFor(service);
-    for (const taker of takersFrom(view, service, failed, records)) {
-      const { name } = taker.spec;
-      if (skipped.has(name.toLowerCase())) continue;
-      skipped.set(name.toLowerCase(), undefined);
-      kept.add(
-        `service ${name} stays, because it has a port, domain, alias or volume of ${service.spec.name}`,
-      );
-      left.push(taker);
-    }
+    keepTakersFrom(service);
   }
   const returnsTo = failed.number - undone.length;
   const undo = { last: failed, undone, returnsTo, isAutomatic: true, skipped, keptIds };
@@ -275,7 +313,10 @@ export function automaticRollback(view: StoreView, context: RuleContext, failed:
         return staying(thrown.message);
       skipped.set(key, thrown.message);
       const [refused] = view.servicesBy.named(key);
-      if (refused !== undefined && refused.prunedUntilMs === undefined) keepAddedFor(refused);
+      if (refused !== undefined && refused.prunedUntilMs === undefined) {
+        keepAddedFor(refused);
+        keepTakersFrom(refused);
+      }
     }
   }
 }

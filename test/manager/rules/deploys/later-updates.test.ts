@@ -11,6 +11,14 @@ function withContainer(spec: ServiceSpec, change: object): ServiceSpec {
   return { ...spec, task: { ...spec.task, container: { ...spec.task.container, ...change } } };
 }
 
+function withCanary(spec: ServiceSpec): ServiceSpec {
+  return {
+    ...spec,
+    release: { kind: 'canary', steps: [50], promote: 'manual' },
+    update: { ...spec.update, order: 'start-first' },
+  };
+}
+
 type Edit = (spec: ServiceSpec) => ServiceSpec;
 
 function updateDuringDeploy(edit: Edit, deploy = {}) {
@@ -70,10 +78,74 @@ describe('an automatic rollback after an update of the same service', () => {
         );
         assert.deepEqual(app.running(), ['api:1', 'next:2', 'web:3']);
         assert.match(app.warnings.join(), /app_next stays, because it has .* of app_web/);
-        assert.equal(app.stateOf(app.rollbackId), 'succeeded');
+        assert.equal(app.stateOf(app.rollbackId), what === 'volume' ? 'succeeded' : 'failed');
       });
     }
   }
+
+  const site = { domains: ['shop.test:80'] };
+  const privatePort = { target: 80, published: 8080, 'x-allow': ['10.0.0.0/8'] };
+  for (const [what, first, second, named] of [
+    ['a new port', {}, { ports: ['5432:5432'] }, 'port 5432/tcp'],
+    ['a port that became public', { ports: [privatePort] }, { ports: ['8080:80'] }, 'port 8080/tcp'],
+    ['the loss of a port', { ports: ['8080:80'] }, {}, 'port 8080/tcp'],
+    ['a new domain', {}, { 'x-ingress': site }, 'shop.test'],
+    [
+      'a site without its list of clients',
+      { 'x-ingress': { ...site, allow: ['10.0.0.0/8'] } },
+      { 'x-ingress': site },
+      'its web settings',
+    ],
+  ] as const) {
+    it(`fails if the service that stays keeps ${what}`, async () => {
+      const app = await updateBetween(
+        { web: { image: 'web:1', ...first } },
+        { web: { image: 'web:2', ...second } },
+        (spec) => withImage(spec, 'web:3'),
+      );
+      assert.equal(app.stateOf(app.rollbackId), 'failed');
+      assert.ok(app.view.deploys.get(app.rollbackId)?.message.includes(`changed ${named}`));
+      assert.deepEqual(app.running(), ['api:1', 'web:3']);
+    });
+  }
+
+  it('fails if nobody is left with the port of the service that stays', async () => {
+    const next = { image: 'next:slow', 'x-before-deploy': 'migrate', ports: ['8080:80'] };
+    const app = await updateBetween(
+      { web: { image: 'web:1', ports: ['8080:80'] }, next: { image: 'next:1' } },
+      { web: { image: 'web:2' }, next },
+      (spec) => withImage(spec, 'web:3'),
+    );
+    assert.equal(app.stateOf(app.rollbackId), 'failed');
+  });
+
+  it('succeeds if the service that stays only listens on another port', async () => {
+    const app = await updateBetween(
+      { web: { image: 'web:1', ports: ['8080:80'], 'x-ingress': site } },
+      { web: { image: 'web:2', ports: ['8080:3000'], 'x-ingress': { domains: ['shop.test:3000'] } } },
+      (spec) => withImage(spec, 'web:3'),
+    );
+    assert.equal(app.stateOf(app.rollbackId), 'succeeded');
+  });
+
+  it('succeeds if the update has closed the new port itself', async () => {
+    const app = await updateBetween(
+      { web: { image: 'web:1' } },
+      { web: { image: 'web:2', ports: ['5432:5432'] } },
+      (spec) => ({ ...withImage(spec, 'web:3'), endpoint: { ...spec.endpoint, ports: [] } }),
+    );
+    assert.equal(app.stateOf(app.rollbackId), 'succeeded');
+  });
+
+  it('leaves the service that has got the port of one that cannot return', async () => {
+    const app = await updateBetween(
+      { web: { image: 'web:1', volumes: ['files:/files'], ports: ['8080:80'] } },
+      { web: { image: 'web:1', deploy: { replicas: 2 } }, next: { image: 'next:2', ports: ['8080:80'] } },
+      (spec) => withCanary(withImage(spec, 'web:3')),
+    );
+    assert.equal(app.stateOf(app.rollbackId), 'failed');
+    assert.ok(app.running().includes('next:2'));
+  });
 
   it('leaves the new database to tasks that are held by an update with nothing to take back', async () => {
     const web = { image: 'web:1', 'x-before-deploy': 'migrate' };
@@ -90,11 +162,7 @@ describe('an automatic rollback after an update of the same service', () => {
     const app = await updateBetween(
       { web },
       { web: { ...web, environment: ['DATABASE=db'] }, db: { image: 'db:1' } },
-      (spec) => ({
-        ...withContainer(spec, { env: [] }),
-        release: { kind: 'canary', steps: [50], promote: 'manual' },
-        update: { ...spec.update, order: 'start-first' },
-      }),
+      (spec) => withCanary(withContainer(spec, { env: [] })),
     );
     assert.deepEqual(app.running(), ['api:1', 'db:1', 'web:1']);
   });
@@ -110,14 +178,9 @@ describe('an automatic rollback after an update of the same service', () => {
   });
 
   it('fails if a user aborts the canary that it has become', async () => {
-    const app = await updateDuringDeploy(
-      (spec) => ({
-        ...withContainer(spec, { env: ['V=2', 'X=1'] }),
-        release: { kind: 'canary', steps: [50], promote: 'manual' },
-        update: { ...spec.update, order: 'start-first' },
-      }),
-      { replicas: 2 },
-    );
+    const app = await updateDuringDeploy((spec) => withCanary(withContainer(spec, { env: ['V=2', 'X=1'] })), {
+      replicas: 2,
+    });
     assert.equal(app.stateOf(app.rollbackId), 'awaiting-promotion');
     app.ask((view, by) =>
       withDeploy(view, by, abortServiceRule(view, by, 'app_web'), { action: 'rollback' }),
