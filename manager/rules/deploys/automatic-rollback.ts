@@ -10,6 +10,7 @@ import type {
   ServiceSpec,
 } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, SkepError } from '../../../lib/errors.ts';
+import { claimOf } from '../../../lib/ingress/domain.ts';
 import {
   BLANK_INGRESS,
   claimedAddresses,
@@ -61,9 +62,16 @@ export function laterDeploys(view: StoreView, deploy: Deploy): readonly Deploy[]
   );
 }
 
+/** Returns the IDs of what these deploys have named, without the services that a rollback has only reported. */
+export function namedIds(deploys: readonly Deploy[]): readonly string[] {
+  return deploys.flatMap(({ action, parts }) =>
+    parts.flatMap(({ id, refusal }) => (action === 'rollback' && refusal !== undefined ? [] : id)),
+  );
+}
+
 /** Returns the IDs of what later deploys have named, and of the files of their services. */
 function takenOverIds(view: StoreView, deploy: Deploy): ReadonlySet<string> {
-  const ids = laterDeploys(view, deploy).flatMap(({ parts }) => parts.map(({ id }) => id));
+  const ids = namedIds(laterDeploys(view, deploy));
   const specs = ids.flatMap((id) => view.services.get(id)?.spec ?? []);
   return new Set([
     ...ids,
@@ -155,6 +163,23 @@ function takersFrom(
   });
 }
 
+/** Reports whether a service has not run in the deploy, and has what belonged to one that still may return. */
+function isInTheWay(
+  { id, spec }: Service,
+  failed: Deploy,
+  byName: Records,
+  skipped: Undo['skipped'],
+): boolean {
+  if (failed.parts.some((part) => part.id === id && part.result === 'new')) return false;
+  const claims = claimsOf(spec);
+  return [...byName].some(
+    ([name, [first]]) =>
+      name !== spec.name &&
+      !skipped.has(name.toLowerCase()) &&
+      claimsOf(first?.before).some((claim) => claims.includes(claim)),
+  );
+}
+
 /** Returns a service whose tasks from the deploys go on after their rollback, until a later update has passed. */
 function findUnreturned(
   view: StoreView,
@@ -218,7 +243,7 @@ function exposureOf(spec: ServiceSpec | undefined): ReadonlyMap<string, unknown>
   if (spec === undefined) return new Map();
   const { ingress = BLANK_INGRESS, labels } = webSettingsOf(spec);
   const { routes, maintenance: _, ...settings } = ingress;
-  const ofDomains = routes.flatMap(({ settings: own }) => own ?? []);
+  const ofDomains = Object.fromEntries(routes.map((route) => [claimOf(route), route.settings]));
   const routing = Object.entries(labels).filter(([label]) => !/\.server\.port$/i.test(label));
   const nameOf = (port: PortConfig) =>
     `port ${portReference({ ...port, publishedPort: port.publishedPort || port.targetPort })}`;
@@ -280,8 +305,8 @@ export function automaticRollback(view: StoreView, context: RuleContext, failed:
   const added = addedServices(view, records);
   const keepAddedFor = ({ spec }: Service): boolean =>
     added.filter((service) => keep(service, `${spec.name} cannot return and may need it`)).length > 0;
-  const keepTakersFrom = (giver: Service): void => {
-    for (const taker of takersFrom(view, giver, failed, records)) {
+  const keepTakersFrom = (giver: Service, mayStay = (_: Service) => true): void => {
+    for (const taker of takersFrom(view, giver, failed, records).filter(mayStay)) {
       if (!keep(taker, `it has a port, domain, alias or volume of ${giver.spec.name}`)) continue;
       if (staysChanged(taker.spec, records)) keepAddedFor(taker);
       keepTakersFrom(taker);
@@ -315,7 +340,7 @@ export function automaticRollback(view: StoreView, context: RuleContext, failed:
       const [refused] = view.servicesBy.named(key);
       if (refused !== undefined && refused.prunedUntilMs === undefined) {
         keepAddedFor(refused);
-        keepTakersFrom(refused);
+        keepTakersFrom(refused, (taker) => !isInTheWay(taker, failed, records, skipped));
       }
     }
   }

@@ -28,14 +28,15 @@ function updateDuringDeploy(edit: Edit, deploy = {}) {
 }
 
 /** Updates `web` after its rollout, in a deploy that then fails by its timeout. */
-async function updateBetween(first: object, second: object, edit: Edit) {
+async function updateBetween(first: object, second: object, edit: Edit, options = {}) {
   const app = openApplication();
   const volumes = { files: {} };
   await app.deploy({ services: { ...first, api: { image: 'api:1' } }, volumes });
   const services = { ...second, api: { image: 'api:slow', 'x-before-deploy': 'migrate' } };
   const { id } = await app.deploy({ services, volumes }, OR_BACK);
   const request = { reference: 'app_web', version: 0, rollback: false, spec: edit(app.service('web').spec) };
-  app.ask((view, by) => withDeploy(view, by, updateServiceRule(view, by, request), { action: 'deploy' }));
+  const asked = { action: 'deploy', ...options } as const;
+  app.ask((view, by) => withDeploy(view, by, updateServiceRule(view, by, request), asked));
   app.wait();
   app.moveClock(600_000);
   assert.equal(app.stateOf(id), 'failed');
@@ -96,6 +97,12 @@ describe('an automatic rollback after an update of the same service', () => {
       { 'x-ingress': site },
       'its web settings',
     ],
+    [
+      'a list of clients that has moved to another domain',
+      { 'x-ingress': { domains: [{ host: 'admin.test', allow: '10.0.0.0/8' }, 'shop.test'] } },
+      { 'x-ingress': { domains: ['admin.test', { host: 'shop.test', allow: '10.0.0.0/8' }] } },
+      'its web settings',
+    ],
   ] as const) {
     it(`fails if the service that stays keeps ${what}`, async () => {
       const app = await updateBetween(
@@ -145,6 +152,33 @@ describe('an automatic rollback after an update of the same service', () => {
     );
     assert.equal(app.stateOf(app.rollbackId), 'failed');
     assert.ok(app.running().includes('next:2'));
+  });
+
+  it('removes a service that has never run if it also has the port of one that can return', async () => {
+    const next = { image: 'next:slow', 'x-before-deploy': 'migrate', ports: ['8080:80', '9090:80'] };
+    const app = await updateBetween(
+      {
+        web: { image: 'web:1', volumes: ['files:/files'], ports: ['8080:80'] },
+        other: { image: 'other:1', ports: ['9090:80'] },
+      },
+      { web: { image: 'web:1', deploy: { replicas: 2 } }, other: { image: 'other:1' }, next },
+      (spec) => withCanary(withImage(spec, 'web:3')),
+    );
+    assert.equal(app.stateOf(app.rollbackId), 'failed');
+    assert.equal(app.service('other').spec.endpoint.ports[0]?.publishedPort, 9090);
+  });
+
+  it('leaves the update its own rollback, although it has failed because of that service', async () => {
+    const app = await updateBetween(
+      { web: { image: 'web:1' } },
+      { web: { image: 'web:2', ports: ['5432:5432'] } },
+      (spec) => ({ ...withImage(spec, 'web:3'), update: { ...spec.update, monitorMs: 900_000 } }),
+      { rollbackOnFailure: { timeoutMs: 3_600_000 } },
+    );
+    assert.equal(app.stateOf(app.rollbackId), 'failed');
+    app.crash(app.service('web'));
+    app.wait();
+    assert.deepEqual(app.running(), ['api:1', 'web:2']);
   });
 
   it('leaves the new database to tasks that are held by an update with nothing to take back', async () => {
