@@ -20,6 +20,11 @@ export function awaitedParts({ parts }: Pick<Deploy, 'parts'>): readonly DeployP
   );
 }
 
+/** Leaves out the services that a rollback only reports. They still belong to the deploy that changed them last. */
+export function ownParts({ action, parts }: Pick<Deploy, 'action' | 'parts'>): readonly DeployPart[] {
+  return action === 'rollback' ? parts.filter(({ refusal }) => refusal === undefined) : parts;
+}
+
 export function hasChanges({ parts }: Pick<Deploy, 'parts'>): boolean {
   return parts.some(({ change }) => change !== 'unchanged');
 }

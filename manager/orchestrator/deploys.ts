@@ -6,9 +6,9 @@ import type { Deploy, DeployPart, Node } from '../../lib/domain/objects.ts';
 import { taskPlace } from '../../lib/identifiers.ts';
 import { shortList } from '../../lib/lists.ts';
 import { isHeldBack } from '../../lib/services/deploy-commands.ts';
-import { awaitedParts, hasEnded, isRemoval } from '../../lib/services/deploys.ts';
+import { awaitedParts, hasEnded, isRemoval, ownParts } from '../../lib/services/deploys.ts';
 import { formatDuration, MINUTE_MS } from '../../lib/text/units.ts';
-import { automaticRollback, laterDeploys, namedIds } from '../rules/deploys/automatic-rollback.ts';
+import { automaticRollback, laterDeploys } from '../rules/deploys/automatic-rollback.ts';
 import { returnHandovers } from '../rules/deploys/handovers.ts';
 import { surplusOf } from '../rules/deploys/history.ts';
 import {
@@ -153,7 +153,7 @@ function leavesFailure(scope: DeployPass, { state, parts }: Deploy): boolean {
   const later = laterDeploys(scope.view, scope.deploy);
   if (state !== 'failed' || isStackRemoved(scope) || later.some((one) => awaitedParts(one).length === 0))
     return false;
-  const watched = new Set(namedIds(later));
+  const watched = new Set(later.flatMap(ownParts).map(({ id }) => id));
   return awaitedParts({ parts }).some(
     ({ id, result }) => result !== 'new' && result !== 'replaced' && !watched.has(id),
   );

@@ -19,7 +19,7 @@ import {
 } from '../../../lib/ingress/ingress.ts';
 import { groupBy, shortList } from '../../../lib/lists.ts';
 import { isSameData } from '../../../lib/same-data.ts';
-import { awaitedParts } from '../../../lib/services/deploys.ts';
+import { awaitedParts, ownParts } from '../../../lib/services/deploys.ts';
 import { isSameTaskButForContents } from '../../../lib/services/file-versions.ts';
 import { portReference, REFERENCES } from '../../../lib/services/references.ts';
 import { wantsNoTasks } from '../../../lib/services/service-mode.ts';
@@ -62,16 +62,11 @@ export function laterDeploys(view: StoreView, deploy: Deploy): readonly Deploy[]
   );
 }
 
-/** Returns the IDs of what these deploys have named, without the services that a rollback has only reported. */
-export function namedIds(deploys: readonly Deploy[]): readonly string[] {
-  return deploys.flatMap(({ action, parts }) =>
-    parts.flatMap(({ id, refusal }) => (action === 'rollback' && refusal !== undefined ? [] : id)),
-  );
-}
-
 /** Returns the IDs of what later deploys have named, and of the files of their services. */
 function takenOverIds(view: StoreView, deploy: Deploy): ReadonlySet<string> {
-  const ids = namedIds(laterDeploys(view, deploy));
+  const ids = laterDeploys(view, deploy)
+    .flatMap(ownParts)
+    .map(({ id }) => id);
   const specs = ids.flatMap((id) => view.services.get(id)?.spec ?? []);
   return new Set([
     ...ids,
@@ -145,22 +140,28 @@ function staysChanged(spec: ServiceSpec, byName: Records): boolean {
   return isNew(spec) && records.some(({ after }) => after !== undefined && isNew(after));
 }
 
-/** Returns the services that have got a port, domain, alias or volume from this one, if they are new or have run with it. */
-function takersFrom(
+/**
+ * Returns a function that finds the services which have got a port, domain, alias or volume from a given one, if they
+ * are new or have run with it.
+ */
+function takerFinder(
   view: StoreView,
-  { spec }: Service,
   failed: Deploy,
   records: Records,
-): readonly Service[] {
+): (giver: Service) => readonly Service[] {
   const earlierClaims = (name: string) => claimsOf(records.get(name)?.[0]?.before);
-  const given = earlierClaims(spec.name).filter((claim) => !claimsOf(spec).includes(claim));
-  return (given.length === 0 ? [] : awaitedParts(failed)).flatMap(({ id, name, result }) => {
+  const taken = awaitedParts(failed).flatMap(({ id, name, result }) => {
     const [service, first] = [view.services.get(id), records.get(name)?.[0]];
     if (service === undefined || first === undefined) return [];
-    const got = claimsOf(service.spec).filter((claim) => !earlierClaims(name).includes(claim));
-    const mayStay = first.change === 'created' || result === 'new';
-    return mayStay && got.some((claim) => given.includes(claim)) ? service : [];
+    if (first.change !== 'created' && result !== 'new') return [];
+    const earlier = earlierClaims(name);
+    return claimsOf(service.spec).flatMap((claim) => (earlier.includes(claim) ? [] : { claim, service }));
   });
+  const byClaim = groupBy(taken, ({ claim }) => claim);
+  return ({ spec }) =>
+    earlierClaims(spec.name)
+      .filter((claim) => !claimsOf(spec).includes(claim))
+      .flatMap((claim) => byClaim.get(claim)?.map(({ service }) => service) ?? []);
 }
 
 /** Reports whether a service has not run in the deploy, and has what belonged to one that still may return. */
@@ -246,7 +247,9 @@ function exposureOf(spec: ServiceSpec | undefined): ReadonlyMap<string, unknown>
   const ofDomains = Object.fromEntries(routes.map((route) => [claimOf(route), route.settings]));
   const routing = Object.entries(labels).filter(([label]) => !/\.server\.port$/i.test(label));
   const nameOf = (port: PortConfig) =>
-    `port ${portReference({ ...port, publishedPort: port.publishedPort || port.targetPort })}`;
+    port.publishedPort === 0
+      ? `the automatic port for ${port.targetPort}/${port.protocol}`
+      : `port ${portReference(port)}`;
   return new Map<string, unknown>([
     ...spec.endpoint.ports.map((port) => [nameOf(port), port.access ?? 'public'] as const),
     ...claimedAddresses(spec).map((address) => [address, 'served'] as const),
@@ -305,8 +308,9 @@ export function automaticRollback(view: StoreView, context: RuleContext, failed:
   const added = addedServices(view, records);
   const keepAddedFor = ({ spec }: Service): boolean =>
     added.filter((service) => keep(service, `${spec.name} cannot return and may need it`)).length > 0;
+  const takersFrom = takerFinder(view, failed, records);
   const keepTakersFrom = (giver: Service, mayStay = (_: Service) => true): void => {
-    for (const taker of takersFrom(view, giver, failed, records).filter(mayStay)) {
+    for (const taker of takersFrom(giver).filter(mayStay)) {
       if (!keep(taker, `it has a port, domain, alias or volume of ${giver.spec.name}`)) continue;
       if (staysChanged(taker.spec, records)) keepAddedFor(taker);
       keepTakersFrom(taker);

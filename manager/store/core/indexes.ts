@@ -11,6 +11,7 @@ import {
   type TaskState,
 } from '../../../lib/domain/objects.ts';
 import { claimedAddresses, hasOwnDomains, isWebService } from '../../../lib/ingress/ingress.ts';
+import { ownParts } from '../../../lib/services/deploys.ts';
 import { mattersForProxies } from '../../../lib/services/own-proxies.ts';
 import type { ReferenceKind } from '../../../lib/services/references.ts';
 import { REFERENCE_KINDS, REFERENCES } from '../../../lib/services/references.ts';
@@ -283,9 +284,9 @@ export interface DeployIndex extends DeployLookup {
   update(previous: Deploy | undefined, next: Deploy | undefined): void;
 }
 
-function keysOfDeploy({ stack, parts }: Deploy): readonly string[] {
-  const serviceIds = parts.flatMap(({ kind, id }) => (kind === 'service' ? id : []));
-  return stack === '' ? serviceIds : [nameKey(stack), ...serviceIds];
+function keysOfDeploy(deploy: Deploy): readonly string[] {
+  const serviceIds = ownParts(deploy).flatMap(({ kind, id }) => (kind === 'service' ? id : []));
+  return deploy.stack === '' ? serviceIds : [nameKey(deploy.stack), ...serviceIds];
 }
 
 export function createDeployIndex(): DeployIndex {

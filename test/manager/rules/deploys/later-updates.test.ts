@@ -89,6 +89,12 @@ describe('an automatic rollback after an update of the same service', () => {
   for (const [what, first, second, named] of [
     ['a new port', {}, { ports: ['5432:5432'] }, 'port 5432/tcp'],
     ['a port that became public', { ports: [privatePort] }, { ports: ['8080:80'] }, 'port 8080/tcp'],
+    [
+      'an automatic port beside another one',
+      { ports: ['80:80'] },
+      { ports: ['80:80', '80'] },
+      'the automatic port for 80/tcp',
+    ],
     ['the loss of a port', { ports: ['8080:80'] }, {}, 'port 8080/tcp'],
     ['a new domain', {}, { 'x-ingress': site }, 'shop.test'],
     [
@@ -113,6 +119,7 @@ describe('an automatic rollback after an update of the same service', () => {
       assert.equal(app.stateOf(app.rollbackId), 'failed');
       assert.ok(app.view.deploys.get(app.rollbackId)?.message.includes(`changed ${named}`));
       assert.deepEqual(app.running(), ['api:1', 'web:3']);
+      assert.equal(app.view.deploysBy.ofService(app.service('web').id).at(-1)?.scope, 'service');
     });
   }
 
