@@ -3,6 +3,7 @@ import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
+import { MINUTE_MS } from '../../../lib/text/units.ts';
 import { requireCommand } from '../../../playground/command.ts';
 import { closeInAnyCase } from '../../harness/ended-early.ts';
 import { layOutServerFiles } from '../../package/server/files.ts';
@@ -18,6 +19,8 @@ const INSTALL = 'DEBIAN_FRONTEND=noninteractive apt-get install --yes --quiet --
 const OFFLINE = '--no-download -o Dir::Cache::archives=/mnt/packages';
 /** Enough requests to reach both tasks with near certainty. */
 const REQUESTS = 24;
+/** By then, a node avoids a peer that does not answer its echo requests. */
+const NOTICE_MS = 8_000;
 
 /** Sends requests, and prints the names of the nodes that responded, and `failed` if a request failed. */
 const request = (address: string, prefix = '') =>
@@ -71,20 +74,28 @@ describe('two servers with other programs that manage the network', { skip: skip
   });
   after(() => close());
 
-  /** Requires that both tasks respond to published ports of the other node, and to tasks of both nodes. */
-  async function requireTraffic(): Promise<void> {
+  /** Returns who responds to the published port of the other node, and to a task, on each node. */
+  async function responders(): Promise<readonly string[]> {
     const inTask = 'nsenter --net --target $(pgrep --exact --oldest httpd)';
+    return [
+      await runOn(one, request('192.0.2.2')),
+      await runOn(one, request(`${vip}:8080`, inTask)),
+      await runOn(two, request('192.0.2.1')),
+      await runOn(two, request(`${vip}:8080`, inTask)),
+    ];
+  }
+
+  /** Requires that no request fails, and that both tasks respond once the nodes no longer avoid each other. */
+  async function requireTraffic(): Promise<void> {
     await runOn(one, waitFor(`[ "$(skep node ls | grep --count Ready)" = 2 ]`));
-    for (const [machine, other] of [
-      [one, '192.0.2.2'],
-      [two, '192.0.2.1'],
-    ] as const) {
-      assert.equal(await runOn(machine, request(other)), 'one\ntwo\n', `from ${machine.name} to ${other}`);
-      assert.equal(
-        await runOn(machine, request(`${vip}:8080`, inTask)),
-        'one\ntwo\n',
-        `from a task on ${machine.name}`,
-      );
+    const startedAtMs = Date.now();
+    for (;;) {
+      const names = await responders();
+      assert.doesNotMatch(names.join(), /failed/);
+      const elapsedMs = Date.now() - startedAtMs;
+      const isWhole = names.every((both) => both === 'one\ntwo\n');
+      if (isWhole && elapsedMs > NOTICE_MS) return;
+      assert.ok(isWhole || elapsedMs < MINUTE_MS, `a node is still avoided: ${JSON.stringify(names)}`);
     }
   }
 
