@@ -38,8 +38,8 @@ export const HALF_WAY_BUGS: readonly PlantedBug[] = [
   }),
   bugOf('removes the new database of a service that cannot return', 'new database: ', {
     module: 'manager/rules/deploys/automatic-rollback',
-    from: 'if (refused !== undefined &&',
-    to: 'if (!isPlanted && refused !== undefined &&',
+    from: 'added.filter((service) => keep(',
+    to: 'added.filter((service) => !isPlanted && keep(',
   }),
   bugOf('calls a later update a version that ran', 'later update: ', {
     module: 'manager/rules/deploys/undo',
