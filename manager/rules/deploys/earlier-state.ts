@@ -9,6 +9,7 @@ import type {
   UpdatePolicy,
 } from '../../../lib/domain/objects.ts';
 import { heldAddresses } from '../../../lib/ingress/domain-moves.ts';
+import { claimedAddresses } from '../../../lib/ingress/ingress.ts';
 import { groupBy } from '../../../lib/lists.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import {
@@ -18,7 +19,8 @@ import {
   isSameTaskButForContents,
   withContentsExcept,
 } from '../../../lib/services/file-versions.ts';
-import { settingKeyOf, specBefore } from '../../../lib/services/previous-version.ts';
+import { previousAfterChange, settingKeyOf, specBefore } from '../../../lib/services/previous-version.ts';
+import { REFERENCES } from '../../../lib/services/references.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { hasOtherSources } from '../../../lib/services/task-volumes.ts';
 import { hasOneTask } from '../../../lib/services/volume-mounts.ts';
@@ -110,6 +112,16 @@ export function withChecksOf(current: Service, spec: ServiceSpec, earlier: Earli
     ...(deployCommands && { deployCommands }),
     ...(release && { release, update: withStricterMonitoring(update, spec.update) }),
   };
+}
+
+/** The ports and domains that return with `spec` have no other holder, so they stay if a later update then fails. */
+export function withFallbackFor(current: Service, spec: ServiceSpec): Service {
+  const claimsOf = (one: ServiceSpec) => [...REFERENCES.port(one), ...claimedAddresses(one)];
+  const held = claimsOf(current.spec);
+  if (current.previousSpec === undefined || claimsOf(spec).every((claim) => held.includes(claim)))
+    return current;
+  const { task, mode } = current.spec;
+  return { ...current, previousSpec: previousAfterChange(current, { ...spec, task, mode }) };
 }
 
 /** A secret returns only from content that never worked. Only a user takes back a config that was replaced since. */

@@ -68,6 +68,7 @@ import {
   keepsUnprovenUpdate,
   namesAfter,
   withChecksOf,
+  withFallbackFor,
 } from './earlier-state.ts';
 import { beforeItsTurn, withoutTurn } from './order.ts';
 import { asDeploy } from './stack-deploy.ts';
@@ -279,7 +280,8 @@ function returnChanges(
     warnings.push(...returning.warnings);
     const endsTurn = earlier.keepsLaterChange && undone.some(({ id }) => id === current.turn?.deployId);
     if (!endsTurn && isSameData(returning.spec, current.spec)) return [];
-    const changes = updateTo(returning.spec, endsTurn ? withoutTurn(current) : current);
+    const from = withFallbackFor(endsTurn ? withoutTurn(current) : current, returning.spec);
+    const changes = updateTo(returning.spec, from);
     requireKeptRelease(view, current, changes);
     return changes;
   }

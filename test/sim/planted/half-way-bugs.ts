@@ -41,6 +41,16 @@ export const HALF_WAY_BUGS: readonly PlantedBug[] = [
     from: 'added.filter((service) => keep(',
     to: 'added.filter((service) => !isPlanted && keep(',
   }),
+  bugOf('removes the service that has the port of one that cannot return', 'moved port: ', {
+    module: 'manager/rules/deploys/automatic-rollback',
+    from: '!isInTheWay(',
+    to: '!isPlanted && !isInTheWay(',
+  }),
+  bugOf('completes a rollback that leaves a moved port', 'incomplete rollback: ', {
+    module: 'manager/rules/deploys/automatic-rollback',
+    from: 'if (left.length === 0)',
+    to: 'if (isPlanted || left.length === 0)',
+  }),
   bugOf('calls a later update a version that ran', 'later update: ', {
     module: 'manager/rules/deploys/undo',
     from: 'if (keepsUnprovenUpdate(',

@@ -1,11 +1,19 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { ServiceSpec } from '../../../../lib/domain/objects.ts';
+import { claimedAddresses } from '../../../../lib/ingress/ingress.ts';
+import { REFERENCES } from '../../../../lib/services/references.ts';
 import { withDeploy } from '../../../../manager/rules/deploys/new-deploy.ts';
 import { updateServiceRule } from '../../../../manager/rules/services/service-rules.ts';
 import { abortServiceRule } from '../../../../manager/rules/versions/release-rules.ts';
 import { withImage } from '../../orchestrator/rollout/shop.ts';
 import { OR_BACK, openApplication } from './application.ts';
+
+const ROUTER = {
+  'traefik.enable': 'true',
+  'traefik.http.routers.shop.rule': 'Host(`shop.test`)',
+  'traefik.http.services.shop.loadbalancer.server.port': '80',
+};
 
 function withContainer(spec: ServiceSpec, change: object): ServiceSpec {
   return { ...spec, task: { ...spec.task, container: { ...spec.task.container, ...change } } };
@@ -217,6 +225,27 @@ describe('an automatic rollback after an update of the same service', () => {
     const app = await updateDuringDeploy((spec) => withImage(spec, 'web:crash'));
     assert.deepEqual(app.running(), ['api:1', 'web:1']);
   });
+
+  for (const [what, claim, expected] of [
+    ['port', { ports: ['8080:80'] }, ['8080/tcp']],
+    ['domain', { 'x-ingress': site }, ['shop.test']],
+    ['labels', { deploy: { replicas: 2, labels: ROUTER } }, ['shop.test']],
+  ] as const) {
+    it(`keeps the ${what} that it has brought back if the update is then withdrawn`, async () => {
+      const web = { image: 'web:1', deploy: { replicas: 2 } };
+      const app = await updateBetween(
+        { web: { ...web, ...claim } },
+        { web: { ...web, environment: ['V=2'] }, next: { image: 'next:2', ...claim } },
+        (spec) => withCanary(withContainer(spec, { env: ['V=2', 'X=1'] })),
+      );
+      app.ask((view, by) =>
+        withDeploy(view, by, abortServiceRule(view, by, 'app_web'), { action: 'rollback' }),
+      );
+      app.wait();
+      const { spec } = app.service('web');
+      assert.deepEqual([...REFERENCES.port(spec), ...claimedAddresses(spec)], expected);
+    });
+  }
 
   it('fails if a user aborts the canary that it has become', async () => {
     const app = await updateDuringDeploy((spec) => withCanary(withContainer(spec, { env: ['V=2', 'X=1'] })), {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { Context } from '../../../../cli/context.ts';
-import type { ServiceSpec } from '../../../../lib/domain/objects.ts';
+import type { Deploy, ServiceSpec } from '../../../../lib/domain/objects.ts';
 import { pause } from '../../../../platform/system-clock.ts';
 import { withContainer } from '../../cluster/applications.ts';
 import { runClient } from '../../cluster/command-line.ts';
@@ -22,6 +22,8 @@ const STACK = 'till';
 const WEB = 'till_web';
 const API = 'till_api';
 const DB = 'till_db';
+const FRONT = 'till_front';
+const PORT = { protocol: 'tcp', targetPort: 80, publishedPort: 7_090, publishMode: 'ingress' } as const;
 /** The variable with which the site uses the new database. */
 const NEEDS_DB = `DATABASE=${DB}`;
 /** A command that runs until the story lets it fail. */
@@ -53,6 +55,8 @@ interface Story {
   readonly addsDatabase: boolean;
   /** Whether the failing deploy changes the image too. */
   readonly changesImage: boolean;
+  /** Whether the failing deploy gives the port of the site to a new service. */
+  readonly movesPort: boolean;
   /** The version of the later update. */
   readonly version: number;
 }
@@ -65,6 +69,7 @@ function drawStory({ inputs: { chance }, versions }: World): Story {
     dropsVolume: chance.happens(0.5),
     addsDatabase: chance.happens(0.7),
     changesImage: chance.happens(0.25),
+    movesPort: chance.happens(0.4),
     version: versions.add(check === 'command' ? 'unmigratable' : 'none'),
   };
 }
@@ -72,18 +77,27 @@ function drawStory({ inputs: { chance }, versions }: World): Story {
 const isSite: Filter = ({ task }) => task.serviceName === WEB;
 const isHanging: Filter = ({ task }) => task.spec.container.args[0] === HANG;
 
+function withPort(spec: ServiceSpec): ServiceSpec {
+  return { ...spec, endpoint: { mode: 'vip', ports: [PORT] } };
+}
+
 /** Returns the ID of a deploy that changes the site, and waits for the command of the API. */
 async function beginDeploy(world: World, context: Context, story: Story): Promise<string> {
-  const { check, checkComesWith, dropsVolume, addsDatabase, changesImage } = story;
+  const { check, checkComesWith, dropsVolume, addsDatabase, changesImage, movesPort } = story;
   const site = newSpec(world, WEB, 2);
   const alone = withVolume({ ...site, mode: { kind: 'replicated', replicas: 1 } }, 'till_data');
-  await deployAndWait(context, stackRequest(STACK, [dropsVolume ? alone : site, newSpec(world, API)]));
+  const first = dropsVolume ? alone : site;
+  await deployAndWait(
+    context,
+    stackRequest(STACK, [movesPort ? withPort(first) : first, newSpec(world, API)]),
+  );
   const next = changesImage ? withVersion(site, world.versions.add('none')) : site;
   const changed = addsDatabase ? withContainer(next, { env: [NEEDS_DB] }) : next;
   const specs: readonly ServiceSpec[] = [
     checkComesWith === 'deploy' ? CHECKS[check](changed) : changed,
     { ...newSpec(world, API), deployCommands: { before: { command: [HANG] } } },
     ...(addsDatabase ? [newSpec(world, DB)] : []),
+    ...(movesPort ? [withPort(newSpec(world, FRONT))] : []),
   ];
   const request = { ...stackRequest(STACK, specs), rollbackOnFailure: { timeoutMs: 60_000 } };
   return (await context.control().deployStack(request)).deployId ?? '';
@@ -128,16 +142,27 @@ async function judge(world: World, { check, version }: Story): Promise<void> {
   );
 }
 
+function stateOfRollback({ view }: World, deployId: string): Deploy['state'] | undefined {
+  return view?.deploys.get(view.deploys.get(deployId)?.rollbackId ?? '')?.state;
+}
+
+function judgePort(world: World, deployId: string): void {
+  const holder = [WEB, FRONT].find((name) => serviceNamed(world, name)?.spec.endpoint.ports.length);
+  assert.ok(holder !== undefined, `moved port: neither ${WEB} nor ${FRONT} has it after the rollback`);
+  assert.ok(
+    holder === WEB || stateOfRollback(world, deployId) !== 'succeeded',
+    `incomplete rollback: it has succeeded, but ${FRONT} keeps the port of ${WEB}`,
+  );
+}
+
 /** Aborts the canary of the later update. A rollback that waited for it has then not brought the site back. */
 async function abortCanary(world: World, { control }: Context, deployId: string): Promise<void> {
-  const stateOfRollback = () =>
-    world.view?.deploys.get(world.view.deploys.get(deployId)?.rollbackId ?? '')?.state;
-  if (stateOfRollback() !== 'awaiting-promotion') return;
+  if (stateOfRollback(world, deployId) !== 'awaiting-promotion') return;
   await control().abortService({ reference: WEB });
   await pause(world.inputs.clock, ROLLOUT_MS);
   const undone = findContainers(world, ({ task }) => task.spec.container.env.includes(NEEDS_DB));
   assert.ok(
-    undone.length === 0 || stateOfRollback() !== 'succeeded',
+    undone.length === 0 || stateOfRollback(world, deployId) !== 'succeeded',
     `aborted canary: the rollback has succeeded, but ${WEB} runs what it took back`,
   );
 }
@@ -160,6 +185,7 @@ export async function updateDuringFailingDeploy(world: World): Promise<boolean> 
       crashContainers(world, isHanging);
       assert.ok(await happens(world, isTakenBack), `way back: the failed deploy of ${STACK} stays`);
       await judge(world, story);
+      if (story.movesPort) judgePort(world, deployId);
       await abortCanary(world, context, deployId);
     },
   );
