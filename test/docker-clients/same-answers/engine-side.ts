@@ -166,6 +166,8 @@ function eventsOf(text: string, { names }: EngineSide): unknown {
     // Only Docker reports the pause during a commit.
     events[key] = actions
       .replaceAll('pause, commit, unpause', 'commit')
+      // Docker reports no end of a pause if it learns of the program's end first.
+      .replace(/(?<=kill \d+, )unpause, (?=die)/g, '')
       // A program that ends by itself can end before or during a restart.
       .replace(/(?<=die \d+, )start, kill 15, die [03], stop, (?=start, restart)/g, '')
       // The number of automatic restarts varies.
