@@ -6,16 +6,19 @@ import { type StoppedContainer, stopAll } from './launch/supervisor/stop-all.ts'
 import type { HealthPath } from './network/ingress/health-path.ts';
 import type { LocalContainers } from './standalone/local-containers.ts';
 import { hasRunningProcess, stopSignalOf } from './standalone/local-context.ts';
-import { beginStop, nextDrainStep, type StopProgress, TRANSIT_MS } from './swarm/worker/core/drain-step.ts';
+import {
+  beginStop,
+  MAX_WITHDRAWAL_WAIT_MS,
+  nextDrainStep,
+  type StopProgress,
+} from './swarm/worker/core/drain-step.ts';
 import { readOpenSockets } from './swarm/worker/open-connections.ts';
-import type { TaskContainer } from './swarm/worker/worker.ts';
+import type { TaskContainer, Worker } from './swarm/worker/worker.ts';
 
-/** How long a shutdown waits for the managers to take this node's tasks out of load balancing. */
-const MAX_WITHDRAWAL_MS = 5_000;
 const CHECK_PERIOD_MS = 50;
 
 export interface StoppingNode {
-  readonly engine: Pick<Engine, 'network' | 'executor'> & {
+  readonly engine: Pick<Engine, 'executor'> & {
     readonly ingress: {
       readonly health: Pick<HealthPath, 'announceStop' | 'setLeftOut'>;
       leave(): Promise<void>;
@@ -27,18 +30,9 @@ export interface StoppingNode {
   readonly log: Log;
 }
 
-/** Waits until the network state, which all nodes get at the same time, lists no task of this node as ready. */
-async function untilWithdrawn({ engine, clock }: StoppingNode): Promise<void> {
-  const deadlineMs = clock.nowMs() + MAX_WITHDRAWAL_MS;
-  const { network } = engine;
-  const isServing = () =>
-    network
-      .networkState()
-      .backends.some(
-        ({ nodeId, serviceId, ready }) => nodeId === network.nodeId() && serviceId !== '' && ready,
-      );
-  while (isServing() && clock.nowMs() < deadlineMs) await pause(clock, CHECK_PERIOD_MS);
-  await pause(clock, TRANSIT_MS);
+async function untilWithdrawn(clock: Clock, worker: Worker | undefined): Promise<void> {
+  const deadlineMs = clock.nowMs() + MAX_WITHDRAWAL_WAIT_MS;
+  while (worker?.isWithdrawn() === false && clock.nowMs() < deadlineMs) await pause(clock, CHECK_PERIOD_MS);
 }
 
 /** Waits for open connections of a task to end, as long as its service allows. */
@@ -69,9 +63,7 @@ async function stopNode(node: StoppingNode): Promise<void> {
   const worker = membership.active()?.agent.worker;
   worker?.leaveTraffic();
   const tasks = (worker?.containers() ?? []).filter(({ container }) => container.exit === null);
-  const withdrawn = tasks.some(({ task }) => task.attachments.length > 0)
-    ? untilWithdrawn(node)
-    : Promise.resolve();
+  const withdrawn = untilWithdrawn(clock, worker);
   const taskContainers = tasks.map(
     (entry): StoppedContainer => ({
       id: entry.container.id,

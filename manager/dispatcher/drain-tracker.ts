@@ -51,9 +51,10 @@ export function createDrainTracker(networkStates: NetworkStates, onChange: () =>
       if (changedObjects === undefined || changedObjects.isOtherChanged) {
         challenges = nextChallenges(challenges, view, networkStates.version());
       }
-      if (before.size > 0 || stoppingTasks.size > 0) changeCount += 1;
       const isAwaiting = stoppingTasks.size + challenges.size > 0;
+      const earlierVersion = confirmedVersion;
       confirmedVersion = isAwaiting ? versionOfAllNodes(view, confirmed) : Number.POSITIVE_INFINITY;
+      if (stoppingTasks !== before || confirmedVersion !== earlierVersion) changeCount += 1;
       if (changedObjects === undefined || changedObjects.nodes.size > 0) {
         for (const nodeId of [...confirmed.keys()]) if (!view.nodes.has(nodeId)) confirmed.delete(nodeId);
       }
@@ -91,15 +92,17 @@ export function createDrainTracker(networkStates: NetworkStates, onChange: () =>
 /** Stopping tasks or challenges, with the first version of the network state that takes them into account. */
 type AwaitedVersions = ReadonlyMap<string, number>;
 
-/** Reports whether the task is stopping but may still receive connections. */
+/** Reports whether the task has left the traffic but may still receive connections. */
 function isStopping({ status, desiredState, attachments }: Task): boolean {
-  return status.state === 'RUNNING' && hasReached(desiredState, 'SHUTDOWN') && attachments.length > 0;
+  // A node that shuts down reports its tasks as unhealthy.
+  const hasLeft = hasReached(desiredState, 'SHUTDOWN') || status.health === 'unhealthy';
+  return status.state === 'RUNNING' && hasLeft && attachments.length > 0;
 }
 
 /**
  * Returns the stopping tasks, each with the version of the network state that excludes it. A new leader does not know
  * when a task was excluded, so it uses the current version, which is never too early. `changedIds` are the tasks that
- * may have changed or been removed since `previous`.
+ * may have changed or been removed since `previous`, which is returned if it still holds.
  */
 function nextStoppingTasks(
   previous: AwaitedVersions,
@@ -113,7 +116,8 @@ function nextStoppingTasks(
     if (task === undefined || !isStopping(task)) next.delete(taskId);
     else if (!next.has(taskId)) next.set(taskId, version);
   }
-  return next.size === 0 && previous.size === 0 ? previous : next;
+  const isSame = next.size === previous.size && [...next.keys()].every((taskId) => previous.has(taskId));
+  return isSame ? previous : next;
 }
 
 /** Returns the challenges, each with a version of the network state that contains its answer. */

@@ -62,6 +62,8 @@ export interface Worker {
   containers(): readonly TaskContainer[];
   /** Stops all steps, and removes running tasks from the traffic, because the node is about to stop. */
   leaveTraffic(): void;
+  /** Reports whether the managers have confirmed that no node sends new connections to the running tasks. */
+  isWithdrawn(): boolean;
   /** Stops the worker. Containers continue. */
   close(): void;
 }
@@ -237,6 +239,12 @@ function isRunning(record: TaskRecord): boolean {
   return record.container?.exit === null && !isTerminal(record.status.state);
 }
 
+function mayGetConnections(record: TaskRecord): boolean {
+  const { task, status, sidecar, withdrawn, removed } = record;
+  const isReachable = status.state === 'RUNNING' && sidecar === undefined && task.attachments.length > 0;
+  return isReachable && isRunning(record) && !withdrawn && !removed;
+}
+
 /** Reports the task as unhealthy, so that it gets no traffic. The status is not saved, as the node is stopping. */
 function leaveTraffic({ clock, report }: WorkerContext, record: TaskRecord): void {
   if (record.status.state !== 'RUNNING' || record.sidecar !== undefined) return;
@@ -297,6 +305,7 @@ export async function createWorker(dependencies: WorkerDependencies): Promise<Wo
       supervisor.close();
       for (const record of records.values()) if (isRunning(record)) leaveTraffic(context, record);
     },
+    isWithdrawn: () => ![...records.values()].some(mayGetConnections),
     close() {
       supervisor.close();
       for (const record of records.values()) {

@@ -99,6 +99,20 @@ describe('a task that has to stop', () => {
     dispatcher.stop();
   });
 
+  it('is withdrawn in the same way when its node reports it as unhealthy', async () => {
+    const { time, store, dispatcher, own, second, third } = await startThreeNodes();
+    const task = servingTask();
+    await put(store, { ...task, status: { ...task.status, health: 'unhealthy' } });
+    await time.advance(50);
+    for (const node of [own, second, third]) {
+      assert.equal(own.isTaskWithdrawn(), false);
+      await node.confirm();
+      await time.advance(50);
+    }
+    assert.equal(own.isTaskWithdrawn(), true);
+    dispatcher.stop();
+  });
+
   it('does not wait for the confirmation of a node that is down', async () => {
     const { time, store, dispatcher, own, second } = await startThreeNodes();
     await stopTask(store);
