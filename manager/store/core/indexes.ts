@@ -285,7 +285,9 @@ export interface DeployIndex extends DeployLookup {
 }
 
 function keysOfDeploy(deploy: Deploy): readonly string[] {
-  const serviceIds = ownParts(deploy).flatMap(({ kind, id }) => (kind === 'service' ? id : []));
+  // Controllers find the deploy of one service only through that service.
+  const parts = deploy.scope === 'service' ? deploy.parts : ownParts(deploy);
+  const serviceIds = parts.flatMap(({ kind, id }) => (kind === 'service' ? id : []));
   return deploy.stack === '' ? serviceIds : [nameKey(deploy.stack), ...serviceIds];
 }
 
