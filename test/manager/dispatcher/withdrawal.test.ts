@@ -150,11 +150,11 @@ describe('a task that has to stop', () => {
 
   it('requests confirmations in an empty message if the task was already absent from the network state', async () => {
     const { time, store, dispatcher, second } = await startThreeNodes();
-    const unhealthy = { ...servingTask().status, health: 'unhealthy' } as const;
-    await put(store, { ...servingTask(), status: unhealthy });
+    const starting = { ...servingTask().status, health: 'starting' } as const;
+    await put(store, { ...servingTask(), status: starting });
     await time.advance(50);
     assert.equal(second.isConfirmationRequested(), false);
-    await put(store, { ...servingTask(), status: unhealthy, desiredState: 'SHUTDOWN' });
+    await put(store, { ...servingTask(), status: starting, desiredState: 'SHUTDOWN' });
     await time.advance(50);
     const last = second.messages.at(-1);
     assert.deepEqual([last?.confirm, last?.updates, last?.removals], [true, [], []]);
