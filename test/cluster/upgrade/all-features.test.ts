@@ -182,6 +182,10 @@ async function useSignOn(cluster: MixedCluster, released: Release): Promise<void
   skep grant add group:ops viewer; skep grant add group:shop-team deployer --stack shop
   skep dashboard ca | cat - provider-root.pem >roots.pem`;
   await runScript(cluster, 'h1', released, setUp);
+  // A manager loads its first certificate up to a second after the authority is created.
+  await eventually('the dashboard has a certificate', () =>
+    onClient(`curl -sS -m 20 --noproxy '*' --cacert roots.pem -o /dev/null ${url}`),
+  );
   assert.match(await onClient(`${BROWSE} grace@example.com ${url}/sign-on`), /^200/);
   await onClient(`${AS_ADA} cluster login ${url} >login 2>&1 &`);
   await awaitText(issuer, 'login');
