@@ -12,7 +12,9 @@ import {
   type StaleTargets,
   staleFilters,
   stillStale,
+  stillUnready,
   UDP_FLOWS,
+  UNANSWERED_CONNECTIONS,
 } from './core/stale-connections.ts';
 
 /** Kernel settings for the number of tracked connections and its limit. */
@@ -22,6 +24,8 @@ const MAX_SETTING = 'net/netfilter/nf_conntrack_max';
 const NEARLY_FULL = 0.9;
 /** How long the addresses of drained tasks are collected for one scan. No client waits for it. */
 const COLLECT_MS = 2_000;
+/** A task that has just stopped being ready may be about to answer, and ending that connection would break it. */
+const ANSWER_MS = 1_000;
 
 /**
  * Deletes the kernel's conntrack entries for tasks that are gone. A scan of the table takes milliseconds even if it is
@@ -42,6 +46,7 @@ export function createConnectionCleanup(options: CleanupOptions) {
   let drained = new Set<string>();
   let dueAtMs: number | undefined;
   let orphansWanted = false;
+  const unready = collectUnready(clock);
   const takeDrained = (): StaleTargets => {
     const gone = drained;
     drained = new Set();
@@ -56,13 +61,17 @@ export function createConnectionCleanup(options: CleanupOptions) {
     /** Adds targets whose connections the next `run` has to end. */
     add: (targets: StaleTargets) => {
       pending = mergeTargets(pending, targets);
+      unready.add(targets.unready);
     },
     /** Adds addresses whose connections a `run` ends from `dueAtMs` on. */
     addDrained: (addresses: ReadonlySet<string>) => {
       for (const address of addresses) drained.add(address);
       if (drained.size > 0) dueAtMs ??= clock.nowMs() + COLLECT_MS;
     },
-    dueAtMs: () => dueAtMs,
+    dueAtMs: () => {
+      const times = [dueAtMs, unready.dueAtMs()].filter((timeMs) => timeMs !== undefined);
+      return times.length === 0 ? undefined : Math.min(...times);
+    },
     warnWhenFull: () => warnWhenFull(options),
     /** Ends the connections to all removed tasks now, if the next state gives one of their addresses to a task. */
     prepareFor: async (next: NetworkState) => {
@@ -84,10 +93,12 @@ export function createConnectionCleanup(options: CleanupOptions) {
         stillStale(pending, networkState),
         isDue ? takeDrained() : NO_STALE_TARGETS,
       );
+      const waitedFor = unready.takeDue();
       pending = NO_STALE_TARGETS;
       orphansWanted = false;
       try {
         await endConnections(options, targets);
+        if (waitedFor.size > 0) await endUnanswered(options.send, stillUnready(waitedFor, networkState));
         if (withOrphans) {
           await endOrphans(options.send, networkState);
           await warnWhenFull(options);
@@ -99,12 +110,52 @@ export function createConnectionCleanup(options: CleanupOptions) {
   };
 }
 
+/** Keeps the addresses of tasks that are no longer ready, until those have had their time to answer. */
+function collectUnready(clock: Clock) {
+  /** The oldest comes first. */
+  const sinceMs = new Map<string, number>();
+  const dueAtMs = (): number | undefined => {
+    const [oldestMs] = sinceMs.values();
+    return oldestMs === undefined ? undefined : oldestMs + COLLECT_MS;
+  };
+  return {
+    add: (addresses: ReadonlySet<string>) => {
+      for (const address of addresses) {
+        sinceMs.delete(address);
+        sinceMs.set(address, clock.nowMs());
+      }
+    },
+    dueAtMs,
+    takeDue: (): ReadonlySet<string> => {
+      const nowMs = clock.nowMs();
+      if (nowMs < (dueAtMs() ?? Number.POSITIVE_INFINITY)) return new Set();
+      const due = [...sinceMs].flatMap(([address, atMs]) => (nowMs - atMs >= ANSWER_MS ? address : []));
+      for (const address of due) sinceMs.delete(address);
+      return new Set(due);
+    },
+  };
+}
+
+/**
+ * The kernel would keep such an entry for two minutes, and send each repeated SYN to the same task, as well as each new
+ * connection from the same port of the client.
+ */
+async function endUnanswered(send: SendNetlink, addresses: ReadonlySet<string>): Promise<void> {
+  if (addresses.size === 0) return;
+  const found = await readConnections(send, [UNANSWERED_CONNECTIONS]);
+  await deleteConnections(
+    send,
+    found.filter(({ isUnanswered, replyAddress }) => isUnanswered && addresses.has(replyAddress)),
+  );
+}
+
 async function endConnections({ send, settings }: CleanupOptions, targets: StaleTargets): Promise<void> {
   const filters = staleFilters(targets);
   if (filters.length === 0) return;
   const count = filters.length > 1 ? await settings.read(COUNT_SETTING) : null;
-  const found = await readConnections(send, count === null ? filters : fewestScans(filters, Number(count)));
-  await deleteConnections(send, endedConnections(found, targets));
+  // One at a time, so that an answer that is too long does not undo the scans before it.
+  for (const filter of count === null ? filters : fewestScans(filters, Number(count)))
+    await deleteConnections(send, endedConnections(await readConnections(send, [filter]), targets));
 }
 
 /**

@@ -5,6 +5,7 @@ import { FAMILY_NUMBERS, type MeshFamily } from '../../mesh/core/mesh-family.ts'
 import {
   type Attribute,
   be16Attribute,
+  be32Attribute,
   bytesAttribute,
   encodeMessage,
   NETLINK_NETFILTER,
@@ -18,7 +19,7 @@ import {
   u32Bytes,
 } from '../../netlink/core/netlink-attributes.ts';
 
-// Numbers from linux/netfilter/nfnetlink_conntrack.h and errno(3).
+// Numbers from linux/netfilter/nfnetlink_conntrack.h, nf_conntrack_common.h and errno(3).
 const SUBSYSTEM_CTNETLINK = 1 << 8;
 const CTNL_NEW = SUBSYSTEM_CTNETLINK | 0;
 const CTNL_GET = SUBSYSTEM_CTNETLINK | 1;
@@ -26,9 +27,14 @@ const CTNL_DELETE = SUBSYSTEM_CTNETLINK | 2;
 const AF_UNSPEC = 0;
 const CTA_TUPLE_ORIG = 1;
 const CTA_TUPLE_REPLY = 2;
+const CTA_STATUS = 3;
 const CTA_ID = 12;
 const CTA_ZONE = 18;
 const CTA_FILTER = 25;
+const CTA_STATUS_MASK = 26;
+const IPS_SEEN_REPLY = 1 << 1;
+const IPS_DST_NAT = 1 << 5;
+const UNANSWERED_MASK = IPS_SEEN_REPLY | IPS_DST_NAT;
 const CTA_FILTER_REQUEST_FLAGS = 1;
 const CTA_FILTER_REPLY_FLAGS = 2;
 const FILTER_IP_SOURCE = 1;
@@ -55,6 +61,8 @@ export interface TrackedConnection {
   readonly clientAddress: string;
   /** 6 = TCP, 17 = UDP. */
   readonly protocol: number;
+  /** True if the kernel has translated the destination, and seen no reply. */
+  readonly isUnanswered: boolean;
   /** The kernel's attributes that identify the entry. */
   readonly identity: readonly { readonly type: number; readonly bytes: Uint8Array }[];
 }
@@ -67,6 +75,8 @@ export interface ConnectionFilter {
   readonly protocol: number | null;
   /** The port that the client used, before translation. */
   readonly originalPort: number | null;
+  /** Needs no family. Linux before 5.15 ignores it. */
+  readonly isUnanswered?: true;
 }
 
 export function dumpConnections(filter: ConnectionFilter): NetlinkMessage {
@@ -101,6 +111,10 @@ export function dumpConnections(filter: ConnectionFilter): NetlinkMessage {
       bytesAttribute(CTA_FILTER_REPLY_FLAGS, u32Bytes(replyFlags)),
     ];
     attributes.push(nestedAttribute(CTA_FILTER, flagAttributes));
+  }
+  if (filter.isUnanswered) {
+    description += ' without an answer';
+    attributes.push(be32Attribute(CTA_STATUS, IPS_DST_NAT), be32Attribute(CTA_STATUS_MASK, UNANSWERED_MASK));
   }
   return message(family, CTNL_GET, NLM_F_REQUEST | NLM_F_DUMP, attributes, description);
 }
@@ -146,6 +160,8 @@ export function parseConnections(messages: readonly Uint8Array[]): readonly Trac
       clientAddress: addressOf(SOURCE_TYPES[family]),
       originalPort: portOf(findAttribute(original.get(TUPLE_PROTOCOL), PROTOCOL_PORT)),
       protocol: protocol?.[0] ?? 0,
+      // The status is big-endian, and both bits are in its last byte.
+      isUnanswered: ((parsed.attributes.get(CTA_STATUS)?.at(-1) ?? 0) & UNANSWERED_MASK) === IPS_DST_NAT,
       identity: [CTA_TUPLE_ORIG, CTA_ID, CTA_ZONE].flatMap((type) => {
         const value = parsed.attributes.get(type);
         return value === undefined ? [] : [{ type, bytes: value }];

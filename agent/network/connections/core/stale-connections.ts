@@ -132,6 +132,17 @@ const ANY_CONNECTION: ConnectionFilter = {
   originalPort: null,
 };
 
+export const UNANSWERED_CONNECTIONS: ConnectionFilter = { ...ANY_CONNECTION, isUnanswered: true };
+
+/** Returns those of the addresses that belong to a task which is not ready. */
+export function stillUnready(
+  candidates: ReadonlySet<string>,
+  { backends }: NetworkState,
+): ReadonlySet<string> {
+  const unready = backends.filter(({ ready }) => !ready).flatMap(addresses);
+  return new Set(unready.filter((address) => candidates.has(address)));
+}
+
 /** Replaces several filters by one for all connections, if the kernel tracks so few that this is faster. */
 export function fewestScans(
   filters: readonly ConnectionFilter[],
@@ -140,16 +151,26 @@ export function fewestScans(
   return trackedConnections < (filters.length - 1) * CONNECTIONS_PER_SCAN ? [ANY_CONNECTION] : filters;
 }
 
-/** Returns filters for all connections that may have to end. `endedConnections` then selects among them. */
+/** For an IPv6 address, kernels such as 6.1 return all connections except the wanted ones, so the family is read. */
+function filtersOfAddresses(all: ReadonlySet<string>): readonly ConnectionFilter[] {
+  const ipv4 = [...all].filter((address) => familyOf(address) === 4);
+  const filters = ipv4.map((replyAddress): ConnectionFilter => ({ ...ANY_CONNECTION, replyAddress }));
+  return ipv4.length === all.size ? filters : [...filters, { ...ANY_CONNECTION, family: 'ip6' }];
+}
+
+/**
+ * Returns filters for all connections that may have to end, with the one for all of IPv6 last. `endedConnections` then
+ * selects among them.
+ */
 export function staleFilters({ gone, unready, opened, closed }: StaleTargets): readonly ConnectionFilter[] {
   if (gone.size > MAX_ADDRESS_FILTERS) return [ANY_CONNECTION];
-  const filters = [...gone].map((replyAddress): ConnectionFilter => ({ ...ANY_CONNECTION, replyAddress }));
+  const filters = filtersOfAddresses(gone);
   // The flows that a removed task began are among all UDP flows.
   if (gone.size > 0 || unready.size + opened.size + closed.size > MAX_FLOW_FILTERS)
-    return [...filters, ...UDP_FLOWS];
+    return [...UDP_FLOWS, ...filters];
   const ports = [...opened, ...[...closed].map((portAndAddress) => Number.parseInt(portAndAddress, 10))];
   return [
-    ...[...unready].map((replyAddress) => ({ ...ANY_CONNECTION, protocol: UDP, replyAddress })),
+    ...filtersOfAddresses(unready).map((filter) => ({ ...filter, protocol: UDP })),
     ...ports.flatMap((originalPort) => UDP_FLOWS.map((flows) => ({ ...flows, originalPort }))),
   ];
 }

@@ -1,7 +1,10 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { createConnectionCleanup } from '../../../../agent/network/connections/connection-cleanup.ts';
-import { endedAddresses } from '../../../../agent/network/connections/core/stale-connections.ts';
+import {
+  endedAddresses,
+  NO_STALE_TARGETS,
+} from '../../../../agent/network/connections/core/stale-connections.ts';
 import type { NetworkState } from '../../../../lib/domain/assignment.ts';
 
 const VIP = { networkId: 'net', address: '10.1.0.2' };
@@ -35,18 +38,23 @@ describe('the addresses whose connections end', () => {
   });
 });
 
+function createCleanup() {
+  const seen = { nowMs: 0, scans: [] as string[] };
+  const cleanup = createConnectionCleanup({
+    send: async (messages) => {
+      seen.scans.push(...messages.map(({ description }) => description));
+      return messages.map(() => ({ errno: 0, messages: [] }));
+    },
+    settings: { read: async () => '0', write: assert.fail },
+    clock: { nowMs: () => seen.nowMs, schedule: assert.fail },
+    log: (_level, message) => assert.fail(message),
+  });
+  return { cleanup, seen };
+}
+
 describe('the cleanup after drained tasks', () => {
   function start() {
-    const seen = { nowMs: 0, scans: [] as string[] };
-    const cleanup = createConnectionCleanup({
-      send: async (messages) => {
-        seen.scans.push(...messages.map(({ description }) => description));
-        return messages.map(() => ({ errno: 0, messages: [] }));
-      },
-      settings: { read: async () => '0', write: assert.fail },
-      clock: { nowMs: () => seen.nowMs, schedule: assert.fail },
-      log: (_level, message) => assert.fail(message),
-    });
+    const { cleanup, seen } = createCleanup();
     cleanup.addDrained(new Set(['10.1.0.5']));
     return { cleanup, seen };
   }
@@ -67,5 +75,46 @@ describe('the cleanup after drained tasks', () => {
     const { cleanup, seen } = start();
     await cleanup.prepareFor(stateOf({ '10.1.0.5': false }));
     assert.deepEqual([seen.scans, cleanup.dueAtMs()], [['list connections'], undefined]);
+  });
+});
+
+describe('the cleanup of unanswered connections', () => {
+  const [first, second] = ['10.1.0.5', '10.1.0.6'];
+
+  function start() {
+    const { cleanup, seen } = createCleanup();
+    const addAt = (nowMs: number, address: string) => {
+      seen.nowMs = nowMs;
+      cleanup.add({ ...NO_STALE_TARGETS, unready: new Set([address]) });
+    };
+    /** Returns the number of scans, and when the next run is due. */
+    const runAt = async (nowMs: number, tasks: Readonly<Record<string, boolean>>) => {
+      Object.assign(seen, { nowMs, scans: [] });
+      await cleanup.run(stateOf(tasks));
+      return [seen.scans.filter((scan) => scan.endsWith('without an answer')).length, cleanup.dueAtMs()];
+    };
+    addAt(0, first);
+    return { addAt, runAt };
+  }
+
+  it('gives each task its own time to answer', async () => {
+    const { addAt, runAt } = start();
+    const tasks = { [first]: false, [second]: false };
+    addAt(1_999, second);
+    assert.deepEqual(await runAt(1_999, tasks), [0, 2_000]);
+    assert.deepEqual(await runAt(2_000, tasks), [1, 3_999]);
+    assert.deepEqual(await runAt(3_999, tasks), [1, undefined]);
+  });
+
+  it('waits anew for a task that was ready in between', async () => {
+    const { addAt, runAt } = start();
+    addAt(1_900, first);
+    assert.deepEqual(await runAt(2_000, { [first]: false }), [0, 3_900]);
+  });
+
+  it('does not scan for a task that has ended or is ready again', async () => {
+    const { addAt, runAt } = start();
+    addAt(0, second);
+    assert.deepEqual(await runAt(2_000, { [second]: true }), [0, undefined]);
   });
 });

@@ -7,6 +7,7 @@ import {
   fewestScans,
   NO_STALE_TARGETS,
   orphanConnections,
+  staleFilters,
   UDP,
 } from '../../../../agent/network/connections/core/stale-connections.ts';
 import { planMesh } from '../../../../agent/network/mesh/core/mesh-plan.ts';
@@ -59,6 +60,7 @@ function flow(originalPort: number, originalAddress = '192.0.2.1', protocol = UD
     originalPort,
     clientAddress: '192.0.2.7',
     protocol,
+    isUnanswered: false,
     identity: [],
   };
 }
@@ -122,5 +124,16 @@ describe('the scans of the tracked connections', () => {
     assert.deepEqual(fewestScans(filters, 20), [any]);
     assert.deepEqual(fewestScans(filters, 50_000), filters);
     assert.deepEqual(fewestScans(filters.slice(0, 1), 0), filters.slice(0, 1));
+  });
+
+  it('name no IPv6 address, which some kernels compare the wrong way round', () => {
+    const gone = new Set(['10.0.0.2', 'fd00::2', 'fd00::3']);
+    const ofAllProtocols = staleFilters({ ...NO_STALE_TARGETS, gone }).filter(
+      ({ protocol }) => protocol === null,
+    );
+    assert.deepEqual(ofAllProtocols, [filters[0], { ...any, family: 'ip6' }]);
+    assert.deepEqual(staleFilters({ ...NO_STALE_TARGETS, unready: new Set(['fd00::2']) }), [
+      { ...any, family: 'ip6', protocol: UDP },
+    ]);
   });
 });
