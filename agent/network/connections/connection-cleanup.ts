@@ -96,16 +96,12 @@ export function createConnectionCleanup(options: CleanupOptions) {
       const waitedFor = unready.takeDue();
       pending = NO_STALE_TARGETS;
       orphansWanted = false;
-      try {
-        await endConnections(options, targets);
-        if (waitedFor.size > 0) await endUnanswered(options.send, stillUnready(waitedFor, networkState));
-        if (withOrphans) {
-          await endOrphans(options.send, networkState);
-          await warnWhenFull(options);
-        }
-      } catch (error) {
-        warn(error);
-      }
+      await endConnections(options, targets).catch(warn);
+      if (waitedFor.size > 0)
+        await endUnanswered(options.send, stillUnready(waitedFor, networkState)).catch(warn);
+      if (!withOrphans) return;
+      await endOrphans(options.send, networkState).catch(warn);
+      await warnWhenFull(options).catch(warn);
     },
   };
 }

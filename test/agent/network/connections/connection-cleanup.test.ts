@@ -5,6 +5,14 @@ import {
   endedAddresses,
   NO_STALE_TARGETS,
 } from '../../../../agent/network/connections/core/stale-connections.ts';
+import {
+  be32Attribute,
+  bytesAttribute,
+  encodeMessage,
+  NETLINK_NETFILTER,
+  nestedAttribute,
+  u8Attribute,
+} from '../../../../agent/network/netlink/core/netlink-attributes.ts';
 import type { NetworkState } from '../../../../lib/domain/assignment.ts';
 
 const VIP = { networkId: 'net', address: '10.1.0.2' };
@@ -116,5 +124,59 @@ describe('the cleanup of unanswered connections', () => {
     const { addAt, runAt } = start();
     addAt(0, second);
     assert.deepEqual(await runAt(2_000, { [second]: true }), [0, undefined]);
+  });
+});
+
+describe('the cleanup on a kernel that ignores filters', () => {
+  // From linux/netfilter/nfnetlink_conntrack.h and nf_conntrack_common.h.
+  const [SEEN_REPLY, DST_NAT] = [1 << 1, 1 << 5];
+
+  function tcpEntry(lastByte: number, status: number): Uint8Array {
+    const source = nestedAttribute(1, [bytesAttribute(1, Uint8Array.of(10, 1, 0, lastByte))]);
+    const reply = nestedAttribute(2, [source, nestedAttribute(2, [u8Attribute(1, 6)])]);
+    return encodeMessage({
+      ...{ protocol: NETLINK_NETFILTER, type: 1 << 8, flags: 0, tolerated: [], description: '' },
+      head: Uint8Array.of(2, 0, 0, 0),
+      attributes: [reply, be32Attribute(3, status)],
+    }).bytes;
+  }
+
+  /** Returns what is deleted, and the number of warnings. Only the task at .8 is ready. */
+  async function clean(isRefused: (description: string) => boolean) {
+    const table = [
+      tcpEntry(5, DST_NAT),
+      tcpEntry(6, DST_NAT | SEEN_REPLY),
+      tcpEntry(7, 0),
+      tcpEntry(8, DST_NAT),
+    ];
+    const seen = { deleted: [] as string[], warnings: 0 };
+    let nowMs = 0;
+    const cleanup = createConnectionCleanup({
+      send: async (messages) =>
+        messages.map(({ description }) => {
+          if (isRefused(description)) throw new Error('the answer is too long');
+          if (description.startsWith('list')) return { errno: 0, messages: table };
+          seen.deleted.push(description);
+          return { errno: 0, messages: [] };
+        }),
+      settings: { read: async () => '0', write: assert.fail },
+      clock: { nowMs: () => nowMs, schedule: assert.fail },
+      log: () => seen.warnings++,
+    });
+    cleanup.add({ ...NO_STALE_TARGETS, unready: new Set(['10.1.0.5', '10.1.0.6', '10.1.0.7']) });
+    nowMs = 2_000;
+    await cleanup.run(stateOf({ '10.1.0.5': false, '10.1.0.6': false, '10.1.0.7': false, '10.1.0.8': true }));
+    return seen;
+  }
+
+  const deleted = ['delete connections answered by 10.1.0.5'];
+
+  it('ends only the balanced connections that an unready task has not answered', async () => {
+    assert.deepEqual(await clean(() => false), { deleted, warnings: 0 });
+  });
+
+  it('ends them even if an earlier scan fails', async () => {
+    const isOtherScan = (description: string) => /^list(?!.*without an answer)/.test(description);
+    assert.deepEqual(await clean(isOtherScan), { deleted, warnings: 1 });
   });
 });
