@@ -35,7 +35,7 @@ elif makes_packages; then
 elif [ "$purpose" = package ]; then
   fail "packages for all architectures are built on amd64, and this machine is $(uname -m)"
 fi
-for_tests && PACKAGES="$PACKAGES bash-completion qemu-user-static fish zsh curl bind9-dnsutils procps iputils-ping iptables python3 etcd-server docker-registry skopeo zstd bzip2 git runc golang-go docker-compose python3-docker chromium restic pebble postgresql-client rsync openssh-client openssh-server sudo ufw openssl attr acl e2fsprogs xfsprogs btrfs-progs qemu-system-x86"
+for_tests && PACKAGES="$PACKAGES bash-completion qemu-user-static fish zsh curl bind9-dnsutils procps iputils-ping ethtool iptables python3 etcd-server docker-registry skopeo zstd bzip2 git runc golang-go docker-compose python3-docker chromium restic pebble postgresql-client rsync openssh-client openssh-server sudo ufw openssl attr acl e2fsprogs xfsprogs btrfs-progs qemu-system-x86"
 [ "$purpose" = vm ] && PACKAGES="$PACKAGES mmdebstrap e2fsprogs hey wrk iperf3 wireguard-tools"
 
 missing_packages() {

@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
+import { requireCommand } from '../../playground/command.ts';
+import { linkNames } from '../../playground/core/names.ts';
 import { outerAddress, privateAddresses } from '../../playground/core/nat.ts';
 import { connectLocal } from '../../playground/form.ts';
 import { execInHost, killDaemon, releaseDaemon, startHost, stopHost } from '../../playground/playground.ts';
@@ -32,6 +34,9 @@ describe('a swarm behind NAT, without encryption', { skip }, () => {
   before(async () => {
     const nat = { h1: 'one-to-one', h2: 'one-to-one', h3: 'hairpin', h4: 'masquerade' } as const;
     cluster = await bringUp('nat', { managers: 1, workers: 3, nat, formsSwarm: false });
+    // This router completes the checksums of its host, as a hypervisor's network card does, so the others check them.
+    const router = linkNames(cluster.name).routerOf('h2');
+    await requireCommand(['ip', 'netns', 'exec', router, 'ethtool', '--offload', 'wan', 'tx', 'off']);
   });
   after(() => cluster?.close());
 

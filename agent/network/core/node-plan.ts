@@ -74,6 +74,11 @@ export interface TaskAddress {
 export interface NodePlan extends Omit<KernelState, 'links'> {
   /** Null while the node has no router address, and is not part of the overlay yet. */
   readonly overlay: KernelLink | null;
+  /**
+   * True behind NAT: a Linux host that translates the address of its guest corrupts the outer checksum of VXLAN. Only a
+   * new device gets this setting, because the kernel cannot change it, and replacing the device would interrupt traffic.
+   */
+  readonly omitsChecksums: boolean;
   /** The IPv4 and IPv6 addresses of this node's tasks. Each gets a route when its link exists. */
   readonly taskAddresses: readonly TaskAddress[];
 }
@@ -81,6 +86,7 @@ export interface NodePlan extends Omit<KernelState, 'links'> {
 /** The plan outside a swarm: no objects. */
 export const EMPTY_PLAN: NodePlan = {
   overlay: null,
+  omitsChecksums: false,
   addresses: [],
   routes: [],
   neighbours: [],
@@ -169,6 +175,7 @@ export function planNode(
   const source = sendsEncrypted(stage) ? innerAddress(ownRouter) : plainSource;
   return {
     overlay: overlayLink(ownRouter, source, facts.dataPathPort, mtu),
+    omitsChecksums: !hasDataPathAddress,
     addresses: [...gateways, ...families.map((family) => overlayAddress(ownRouter, family))],
     routes: [
       ...prohibitRoutes,

@@ -59,11 +59,7 @@ export interface Changes {
 export function reconcile(plan: NodePlan, actual: KernelState): Changes {
   const additions: NetlinkMessage[] = [];
   const removals: NetlinkMessage[] = [];
-  const before = bringUpTaskLinks(
-    plan,
-    reconcileOverlay(plan.overlay, actual, additions, removals),
-    additions,
-  );
+  const before = bringUpTaskLinks(plan, reconcileOverlay(plan, actual, additions, removals), additions);
   additions.push(
     ...before.links
       .filter((link) => link.lacksAddressing && isSkepLink(link))
@@ -148,7 +144,7 @@ function isSkepLink(link: KernelLink): boolean {
 
 /** Returns the state after the changes. A recreated device has no addresses, routes or neighbours. */
 function reconcileOverlay(
-  wanted: KernelLink | null,
+  { overlay: wanted, omitsChecksums }: NodePlan,
   actual: KernelState,
   additions: NetlinkMessage[],
   removals: NetlinkMessage[],
@@ -170,8 +166,9 @@ function reconcileOverlay(
     return actual;
   }
   if (found !== undefined) additions.push(deleteLink(OVERLAY_LINK));
+  const vxlan = wanted.vxlan ?? { id: 0, local: '0.0.0.0', port: 0, learning: false };
   additions.push(
-    createVxlan({ ...wanted, vxlan: wanted.vxlan ?? { id: 0, local: '0.0.0.0', port: 0, learning: false } }),
+    createVxlan({ ...wanted, vxlan, omitsChecksums }),
     disableLinkLocal6(wanted.index, wanted.name),
     setLinkAddressing(wanted.index, wanted.name),
     setLinkUp(wanted.index, wanted.name),

@@ -76,7 +76,7 @@ export const LINK_INFO = { kind: 1, data: 2 } as const;
 export const INET_CONF = 1;
 const INET6_ADDR_GEN_MODE = 8;
 const VETH_PEER = 1;
-export const VXLAN = { id: 1, local: 4, learning: 7, port: 15 } as const;
+export const VXLAN = { id: 1, local: 4, learning: 7, port: 15, udpChecksum: 18 } as const;
 /** Attributes of an address. */
 export const IFA = { address: 1, local: 2, label: 3, cacheInfo: 6, flags: 8 } as const;
 /** Attributes of a route. */
@@ -197,12 +197,15 @@ export function createVxlan(link: {
   readonly mac: string;
   readonly mtu: number;
   readonly vxlan: KernelVxlan;
+  /** Sends zero as the checksum of the outer UDP header (RFC 7348, 5). */
+  readonly omitsChecksums: boolean;
 }): NetlinkMessage {
   const data = [
     u32Attribute(VXLAN.id, link.vxlan.id),
     bytesAttribute(VXLAN.local, ipv4Bytes(link.vxlan.local)),
     u8Attribute(VXLAN.learning, link.vxlan.learning ? 1 : 0),
     be16Attribute(VXLAN.port, link.vxlan.port),
+    u8Attribute(VXLAN.udpChecksum, link.omitsChecksums ? 0 : 1),
   ];
   const attributes = [bytesAttribute(IFLA.address, macBytes(link.mac)), u32Attribute(IFLA.mtu, link.mtu)];
   return createDevice({ ...link, kind: 'vxlan' }, attributes, data);

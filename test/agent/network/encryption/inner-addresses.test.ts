@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { planNode } from '../../../../agent/network/core/node-plan.ts';
+import { EMPTY_PLAN, planNode } from '../../../../agent/network/core/node-plan.ts';
 import { reconcile, stateOfPlan } from '../../../../agent/network/core/reconcile.ts';
 import { ATTEMPT_MS } from '../../../../agent/network/encryption/core/encrypted-peers.ts';
 import {
@@ -129,6 +129,29 @@ describe('the overlay at each stage of encryption', () => {
 
   it('leaves the source to the kernel when no device has the data path address', () => {
     assert.equal(planNode(swarmAt('off'), factsOf(1), 1450, true, false).overlay?.vxlan?.local, '0.0.0.0');
+  });
+
+  it('omits checksums behind NAT also while it encrypts, because its device outlasts that', () => {
+    /** IFLA_VXLAN_UDP_CSUM with the value 0. */
+    const withoutChecksums = Buffer.from([5, 0, 18, 0, 0]);
+    for (const stage of ['off', 'required'] as const) {
+      const omissions = [true, false].map((hasAddress) => {
+        const plan = planNode(swarmAt(stage), factsOf(1), 1450, true, hasAddress);
+        const [creation] = reconcile(plan, stateOfPlan(EMPTY_PLAN, [])).additions;
+        assert.equal(creation?.description, 'create device skep0');
+        return Buffer.from(creation.bytes).includes(withoutChecksums);
+      });
+      assert.deepEqual(omissions, [false, true], stage);
+    }
+  });
+
+  it('keeps its device when it moves behind NAT', () => {
+    const before = stateOfPlan(planNode(swarmAt('required'), factsOf(1)), []);
+    const { additions, removals } = reconcile(
+      planNode(swarmAt('required'), factsOf(1), 1450, true, false),
+      before,
+    );
+    assert.deepEqual([additions, removals], [[], []]);
   });
 });
 

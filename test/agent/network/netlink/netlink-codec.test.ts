@@ -96,7 +96,8 @@ describe('the netlink codec', () => {
         (linkIndex, hardware, local, port) => {
           const vxlan = { id: 21_323, local, port, learning: false };
           const link = { index: linkIndex, name: 'skep0', mac: hardware, mtu: 1450, vxlan };
-          assert.deepEqual(parser.parseLinks([createVxlan(link).bytes]), [{ ...link, up: false }]);
+          const { bytes } = createVxlan({ ...link, omitsChecksums: false });
+          assert.deepEqual(parser.parseLinks([bytes]), [{ ...link, up: false }]);
         },
       ),
     );
