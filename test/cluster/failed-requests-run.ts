@@ -62,6 +62,8 @@ describe('requests that their tasks fail', { skip }, () => {
   const create = (...flags: string[]) =>
     service(
       ...['create', '--drain', '1s', ...flags, ...mount(process.execPath, '/bin/node')],
+      // Chromium ends its requests when the addresses of its machine change.
+      ...['--constraint', 'node.hostname!=h1'],
       ...mount('/usr/lib/x86_64-linux-gnu', '/lib/x86_64-linux-gnu'),
       ...[...mount('/usr/lib64', '/lib64'), ...mount(cluster.folder, '/program', '')],
       ...['hello-web:1', '/bin/node', '/program/server.cjs'],
@@ -81,8 +83,6 @@ describe('requests that their tasks fail', { skip }, () => {
     await create(
       ...['--name', 'pay', '--domain', `${DOMAIN}:8080`, '--domain-http', '--update-order', 'start-first'],
       ...['--constraint', 'node.hostname==h2'],
-      // Chromium ends its requests when the addresses of its machine change.
-      ...['--constraint', 'node.hostname!=h1'],
     );
     const pid = cluster.state.hosts.find(({ host }) => host === 'h1')?.pid;
     browser = await openBrowser(['nsenter', '-t', String(pid), '-n']);
