@@ -4,6 +4,7 @@ import type { NetlinkMessage } from '../../lib/network/netlink-message.ts';
 import type { EncryptionStage } from '../../lib/network/node-encryption.ts';
 import type { Clock, Log } from '../../lib/seams.ts';
 import { nextPauseMs, type RetryPauses, runPeriodically } from '../../lib/time/timing.ts';
+import { createOffloadSwitch } from './checksum-offload.ts';
 import type { ConnectionCleanup } from './connections/connection-cleanup.ts';
 import {
   closedAddresses,
@@ -22,7 +23,7 @@ import {
   narrowToTasks,
 } from './core/narrow-states.ts';
 import { type NodeFacts, planNode, usesIpv6 } from './core/node-plan.ts';
-import { type Changes, reconcile, stateOfPlan } from './core/reconcile.ts';
+import { type Changes, reconcile, sendsChecksumsThroughNat, stateOfPlan } from './core/reconcile.ts';
 import { encryptionStage, linkWithAddress } from './core/underlay.ts';
 import { usableNetworks } from './core/usable-networks.ts';
 import type { Firewall } from './firewall/firewall.ts';
@@ -78,6 +79,7 @@ interface PumpContext extends PumpOptions {
   readonly narrow: ReturnType<typeof createNetworkStateNarrower>;
   readonly planMesh: ReturnType<typeof createMeshPlanner>;
   readonly compareTables: ReturnType<typeof createTableComparison>;
+  readonly switchOffload: ReturnType<typeof createOffloadSwitch>;
 }
 
 /** The input for plans that comes from the managers and the node. */
@@ -131,6 +133,7 @@ export function createNetworkPump(pumpOptions: PumpOptions) {
     narrow: createNetworkStateNarrower(),
     planMesh: createMeshPlanner(),
     compareTables: createTableComparison(pumpOptions),
+    switchOffload: createOffloadSwitch(pumpOptions),
   };
   const { log } = options;
   const state: PumpState = {
@@ -363,7 +366,9 @@ async function compareWithKernel(
     options.log('warn', 'The kernel of this node has no IPv6, so its tasks only have IPv4 addresses.', {});
   const mtu = options.mtu(before, facts, encryptionStage(networkState, facts.nodeId));
   const hasDataPathAddress = linkWithAddress(before, facts.dataPathAddress) !== undefined;
-  const changes = reconcile(planNode(networkState, facts, mtu, ipv6, hasDataPathAddress), before);
+  const nodePlan = planNode(networkState, facts, mtu, ipv6, hasDataPathAddress);
+  await options.switchOffload(sendsChecksumsThroughNat(nodePlan, before));
+  const changes = reconcile(nodePlan, before);
   const plan = planMesh(networkState, facts, localPorts);
   const mesh = await options.compareTables({ networkState, facts, localPorts }, plan);
   await applyChangesInOrder(options, changes, mesh);

@@ -118,6 +118,24 @@ describe('a swarm behind NAT, without encryption', { skip }, () => {
     await checkPublishedPort(cluster, 'h1', 'h3');
   });
 
+  it('is reached through the device of an earlier release, which sends checksums', async () => {
+    const onH2 = async (...argv: string[]) => {
+      const { exitCode, stdout, stderr } = await execInHost(cluster.name, 'h2', argv);
+      assert.equal(exitCode, 0, stderr);
+      return stdout;
+    };
+    const readDevice = async () => JSON.parse(await onH2('ip', '-j', '-d', 'link', 'show', 'skep0'))[0];
+    const { ifindex, address, linkinfo } = await readDevice();
+    const { id, port } = linkinfo.info_data;
+    await killDaemon(cluster.name, 'h2', { hold: true });
+    await onH2('ip', 'link', 'delete', 'skep0');
+    const creation = `ip link add skep0 index ${ifindex} address ${address} type vxlan id ${id} dstport ${port}`;
+    await onH2(...creation.split(' '), 'nolearning', 'udpcsum');
+    await releaseDaemon(cluster.name, 'h2');
+    await checkPublishedPort(cluster, 'h1', 'h2');
+    assert.equal((await readDevice()).linkinfo.info_data.udp_csum, true, 'the device is kept');
+  });
+
   it('refuses to promote a worker whose manager port is blocked', async () => {
     const nft = (rules: string) => execInHost(cluster.name, 'h2', ['nft', rules]);
     await nft('table ip wall { chain input { type filter hook input priority 0; tcp dport 2377 drop; }; }');

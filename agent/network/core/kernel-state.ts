@@ -8,6 +8,8 @@ export interface KernelVxlan {
   readonly local: string;
   readonly port: number;
   readonly learning: boolean;
+  /** False if the outer UDP header has zero as its checksum (RFC 7348, 5). Only a new device gets another value. */
+  readonly hasChecksums: boolean;
 }
 
 export interface KernelLink {

@@ -21,6 +21,7 @@ import {
   type KernelRoute,
   type KernelRule,
   type KernelState,
+  type KernelVxlan,
   PLAIN_ROUTE,
 } from './kernel-state.ts';
 import {
@@ -44,7 +45,7 @@ import { encryptionStage, overlayDestination } from './underlay.ts';
 import { subnetsOf, usableNetworks } from './usable-networks.ts';
 
 /** The kernel chooses the source address by the route. With an address that no device has, it would send nothing. */
-const ANY_SOURCE = '0.0.0.0';
+export const ANY_SOURCE = '0.0.0.0';
 
 export interface NodeFacts {
   readonly nodeId: string;
@@ -74,11 +75,6 @@ export interface TaskAddress {
 export interface NodePlan extends Omit<KernelState, 'links'> {
   /** Null while the node has no router address, and is not part of the overlay yet. */
   readonly overlay: KernelLink | null;
-  /**
-   * True behind NAT: a Linux host that translates the address of its guest corrupts the outer checksum of VXLAN. Only a
-   * new device gets this setting, because the kernel cannot change it, and replacing the device would interrupt traffic.
-   */
-  readonly omitsChecksums: boolean;
   /** The IPv4 and IPv6 addresses of this node's tasks. Each gets a route when its link exists. */
   readonly taskAddresses: readonly TaskAddress[];
 }
@@ -86,7 +82,6 @@ export interface NodePlan extends Omit<KernelState, 'links'> {
 /** The plan outside a swarm: no objects. */
 export const EMPTY_PLAN: NodePlan = {
   overlay: null,
-  omitsChecksums: false,
   addresses: [],
   routes: [],
   neighbours: [],
@@ -173,9 +168,10 @@ export function planNode(
   const stage = encryptionStage(networkState, facts.nodeId);
   const plainSource = hasDataPathAddress ? facts.dataPathAddress : ANY_SOURCE;
   const source = sendsEncrypted(stage) ? innerAddress(ownRouter) : plainSource;
+  // A Linux host that translates the address of its guest corrupts the outer checksum.
+  const tunnel = { local: source, port: facts.dataPathPort, hasChecksums: hasDataPathAddress };
   return {
-    overlay: overlayLink(ownRouter, source, facts.dataPathPort, mtu),
-    omitsChecksums: !hasDataPathAddress,
+    overlay: overlayLink(ownRouter, tunnel, mtu),
     addresses: [...gateways, ...families.map((family) => overlayAddress(ownRouter, family))],
     routes: [
       ...prohibitRoutes,
@@ -220,14 +216,18 @@ function overlayAddress(router: string, family: Family): KernelAddress {
     : { linkIndex: OVERLAY_LINK_INDEX, address: routerAddress6(router), prefixLength: 128 };
 }
 
-function overlayLink(ownRouter: string, source: string, port: number, mtu: number): KernelLink {
+function overlayLink(
+  ownRouter: string,
+  tunnel: Omit<KernelVxlan, 'id' | 'learning'>,
+  mtu: number,
+): KernelLink {
   return {
     index: OVERLAY_LINK_INDEX,
     name: OVERLAY_LINK,
     mac: overlayMac(ownRouter),
     mtu,
     up: true,
-    vxlan: { id: OVERLAY_ID, local: source, port, learning: false },
+    vxlan: { id: OVERLAY_ID, ...tunnel, learning: false },
   };
 }
 

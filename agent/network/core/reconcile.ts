@@ -41,7 +41,7 @@ import {
   TASK_LINK_PREFIX,
   taskMac,
 } from './names.ts';
-import type { NodePlan, TaskAddress } from './node-plan.ts';
+import { ANY_SOURCE, type NodePlan, type TaskAddress } from './node-plan.ts';
 
 /**
  * Additions are sent before the nftables ruleset is updated, because new connections need them. Removals are sent
@@ -59,7 +59,11 @@ export interface Changes {
 export function reconcile(plan: NodePlan, actual: KernelState): Changes {
   const additions: NetlinkMessage[] = [];
   const removals: NetlinkMessage[] = [];
-  const before = bringUpTaskLinks(plan, reconcileOverlay(plan, actual, additions, removals), additions);
+  const before = bringUpTaskLinks(
+    plan,
+    reconcileOverlay(plan.overlay, actual, additions, removals),
+    additions,
+  );
   additions.push(
     ...before.links
       .filter((link) => link.lacksAddressing && isSkepLink(link))
@@ -121,6 +125,15 @@ export function stateOfPlan(plan: NodePlan, links: readonly KernelLink[]): Kerne
   };
 }
 
+/**
+ * Reports whether the overlay's device sends checksums through NAT. It is kept all the same, because replacing it would
+ * interrupt traffic.
+ */
+export function sendsChecksumsThroughNat({ overlay }: NodePlan, actual: KernelState): boolean {
+  if (overlay?.vxlan?.local !== ANY_SOURCE) return false;
+  return actual.links.some((link) => sameDevice(overlay, link) && link.vxlan?.hasChecksums === true);
+}
+
 /** Removes only Skep's objects, including the links of all tasks. */
 export function removeEverything(actual: KernelState): readonly NetlinkMessage[] {
   const skepLinks = actual.links.filter((link) => link.name === OVERLAY_LINK || isTaskLink(link));
@@ -144,7 +157,7 @@ function isSkepLink(link: KernelLink): boolean {
 
 /** Returns the state after the changes. A recreated device has no addresses, routes or neighbours. */
 function reconcileOverlay(
-  { overlay: wanted, omitsChecksums }: NodePlan,
+  wanted: KernelLink | null,
   actual: KernelState,
   additions: NetlinkMessage[],
   removals: NetlinkMessage[],
@@ -166,9 +179,9 @@ function reconcileOverlay(
     return actual;
   }
   if (found !== undefined) additions.push(deleteLink(OVERLAY_LINK));
-  const vxlan = wanted.vxlan ?? { id: 0, local: '0.0.0.0', port: 0, learning: false };
+  const vxlan = wanted.vxlan ?? { id: 0, local: '0.0.0.0', port: 0, learning: false, hasChecksums: true };
   additions.push(
-    createVxlan({ ...wanted, vxlan, omitsChecksums }),
+    createVxlan({ ...wanted, vxlan }),
     disableLinkLocal6(wanted.index, wanted.name),
     setLinkAddressing(wanted.index, wanted.name),
     setLinkUp(wanted.index, wanted.name),

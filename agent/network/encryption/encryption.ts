@@ -12,6 +12,7 @@ import type { NetlinkAnswer } from '../../containers/executor/executor.ts';
 import { type NodeFacts, usablePeers } from '../core/node-plan.ts';
 import { type SendNetlink, sendAll } from '../kernel-port.ts';
 import { nftProgram, type RunNft } from '../mesh/nft-command.ts';
+import { getFamily, parseFamily } from '../netlink/core/generic-netlink.ts';
 import { deleteLink, dumpMessage, findLink } from '../netlink/core/netlink-codec.ts';
 import { parseAddresses } from '../netlink/core/netlink-parser.ts';
 import { ATTEMPT_MS } from './core/encrypted-peers.ts';
@@ -33,11 +34,9 @@ import { encryptionReport, type PeerStatus, peerStatuses, silentSince } from './
 import {
   type EncryptedLink,
   getDevice,
-  getFamily,
   keyText,
   parseDevice,
   parseEncryptedRoutes,
-  parseFamily,
   parseLink,
 } from './core/wireguard-codec.ts';
 import { PROBE_TABLE_REMOVAL, probeSenders, type SendProbes, sendProbes } from './overlay-probes.ts';
@@ -252,7 +251,7 @@ async function compare(state: State): Promise<number> {
   const { send, clock, log } = options;
   if (!hasEncryptedPorts(facts.dataPathPort)) return FULL_COMPARE_MS;
   const names = DEVICE_IDS.map(encryptedLink);
-  const [answer, ...links] = await sendAll(send, [getFamily(), ...names.map(findLink)]);
+  const [answer, ...links] = await sendAll(send, [getFamily('wireguard'), ...names.map(findLink)]);
   const family = parseFamily(answer?.messages ?? []);
   if (family === null) {
     if (!state.hasLoggedMissing)

@@ -1,12 +1,11 @@
-import { ENOENT } from '../../../../lib/errno.ts';
 import type { NetlinkMessage } from '../../../../lib/network/netlink-message.ts';
 import { joinBytes } from '../../../../lib/text/units.ts';
 import { AF_INET, AF_INET6, familyOf, formatAddressBytes, tryAddressBytes } from '../../core/address.ts';
 import { type KernelRoute, PLAIN_ROUTE } from '../../core/kernel-state.ts';
+import { GENERIC_HEAD_BYTES, genericMessage } from '../../netlink/core/generic-netlink.ts';
 import {
   type Attribute,
   bytesAttribute,
-  encodeMessage,
   NLM_F_ACK,
   NLM_F_DUMP,
   NLM_F_REQUEST,
@@ -32,15 +31,9 @@ import {
 import { LINK_HEAD_BYTES, parseRoutes, text } from '../../netlink/core/netlink-parser.ts';
 import { ENCRYPTED_ROUTE_PROTOCOL } from './encryption-names.ts';
 
-/** Constants of linux/wireguard.h and linux/genetlink.h. */
-const NETLINK_GENERIC = 16;
-const CONTROL_FAMILY = 16;
-const CONTROL_GET_FAMILY = 3;
-const CONTROL_FAMILY_ID = 1;
-const CONTROL_FAMILY_NAME = 2;
+/** Constants of linux/wireguard.h. */
 const GET_DEVICE = 0;
 const SET_DEVICE = 1;
-const FAMILY_VERSION = 1;
 const DEVICE = { name: 2, privateKey: 3, publicKey: 4, flags: 5, port: 6, peers: 8 } as const;
 const DEVICE_REPLACE_PEERS = 1;
 const PEER = {
@@ -53,7 +46,6 @@ const PEER = {
 } as const;
 const PEER_REMOVE = 1;
 const ALLOWED = { family: 1, address: 2, prefixLength: 3 } as const;
-const HEAD_BYTES = 4;
 /** The length of a Curve25519 key. */
 const KEY_BYTES = 32;
 
@@ -96,27 +88,8 @@ export interface DeviceChange {
   readonly peers?: readonly PeerChange[];
 }
 
-/** Asks for the ID of WireGuard's family. ENOENT means that the kernel has no WireGuard. */
-export function getFamily(): NetlinkMessage {
-  return generic(
-    { family: CONTROL_FAMILY, command: CONTROL_GET_FAMILY, flags: NLM_F_REQUEST | NLM_F_ACK },
-    [textAttribute(CONTROL_FAMILY_NAME, 'wireguard')],
-    [ENOENT],
-    'look for WireGuard',
-  );
-}
-
-/** Parses the answer to `getFamily`; null when the kernel has no WireGuard. */
-export function parseFamily(messages: readonly Uint8Array[]): number | null {
-  for (const message of messages) {
-    const id = parseMessage(message, HEAD_BYTES)?.attributes.get(CONTROL_FAMILY_ID);
-    if (id !== undefined && id.length >= 2) return readU16(id, 0);
-  }
-  return null;
-}
-
 export function getDevice(family: number, name: string): NetlinkMessage {
-  return generic(
+  return genericMessage(
     { family, command: GET_DEVICE, flags: NLM_F_REQUEST | NLM_F_ACK | NLM_F_DUMP },
     [textAttribute(DEVICE.name, name)],
     [],
@@ -133,7 +106,7 @@ export function setDevice(family: number, name: string, change: DeviceChange): N
     attributes.push(nestedAttribute(DEVICE.peers, change.peers.map(peerAttribute)));
   }
   const header = { family, command: SET_DEVICE, flags: NLM_F_REQUEST | NLM_F_ACK };
-  return generic(header, attributes, [], `set ${name}`);
+  return genericMessage(header, attributes, [], `set ${name}`);
 }
 
 /**
@@ -144,7 +117,7 @@ export function parseDevice(messages: readonly Uint8Array[]): WireguardDevice | 
   let device: WireguardDevice | null = null;
   const peers = new Map<string, WireguardPeer>();
   for (const message of messages) {
-    const attributes = parseMessage(message, HEAD_BYTES)?.attributes;
+    const attributes = parseMessage(message, GENERIC_HEAD_BYTES)?.attributes;
     const name = attributes?.get(DEVICE.name);
     if (attributes === undefined) continue;
     const port = attributes.get(DEVICE.port);
@@ -180,24 +153,6 @@ export function keyBytes(text: string): Uint8Array | null {
   if (!/^[A-Za-z0-9+/]{43}=$/.test(text)) return null;
   const bytes = Uint8Array.from(atob(text), (letter) => letter.charCodeAt(0));
   return bytes.length === KEY_BYTES ? bytes : null;
-}
-
-function generic(
-  { family, command, flags }: { readonly family: number; readonly command: number; readonly flags: number },
-  attributes: readonly Attribute[],
-  tolerated: readonly number[],
-  description: string,
-): NetlinkMessage {
-  return encodeMessage({
-    protocol: NETLINK_GENERIC,
-    type: family,
-    flags,
-    // struct genlmsghdr.
-    head: new Uint8Array([command, FAMILY_VERSION, 0, 0]),
-    attributes,
-    tolerated,
-    description,
-  });
 }
 
 function peerAttribute(change: PeerChange): Attribute {

@@ -197,15 +197,13 @@ export function createVxlan(link: {
   readonly mac: string;
   readonly mtu: number;
   readonly vxlan: KernelVxlan;
-  /** Sends zero as the checksum of the outer UDP header (RFC 7348, 5). */
-  readonly omitsChecksums: boolean;
 }): NetlinkMessage {
   const data = [
     u32Attribute(VXLAN.id, link.vxlan.id),
     bytesAttribute(VXLAN.local, ipv4Bytes(link.vxlan.local)),
     u8Attribute(VXLAN.learning, link.vxlan.learning ? 1 : 0),
     be16Attribute(VXLAN.port, link.vxlan.port),
-    u8Attribute(VXLAN.udpChecksum, link.omitsChecksums ? 0 : 1),
+    u8Attribute(VXLAN.udpChecksum, link.vxlan.hasChecksums ? 1 : 0),
   ];
   const attributes = [bytesAttribute(IFLA.address, macBytes(link.mac)), u32Attribute(IFLA.mtu, link.mtu)];
   return createDevice({ ...link, kind: 'vxlan' }, attributes, data);

@@ -184,6 +184,7 @@ function parseVxlan(info: Uint8Array | undefined): KernelVxlan | null {
     local: address(data.get(VXLAN.local)) ?? '0.0.0.0',
     port: port === undefined ? 0 : (port[0] ?? 0) * 256 + (port[1] ?? 0),
     learning: (data.get(VXLAN.learning)?.[0] ?? 0) !== 0,
+    hasChecksums: (data.get(VXLAN.udpChecksum)?.[0] ?? 0) !== 0,
   };
 }
 

@@ -11,15 +11,14 @@ import {
 } from '../../../../agent/network/encryption/core/encryption-names.ts';
 import {
   getDevice,
-  getFamily,
   keyText,
   parseDevice,
-  parseFamily,
   setDevice,
 } from '../../../../agent/network/encryption/core/wireguard-codec.ts';
 import { createEncryption, type Encryption } from '../../../../agent/network/encryption/encryption.ts';
 import { sendAll } from '../../../../agent/network/kernel-port.ts';
 import { nftProgram } from '../../../../agent/network/mesh/nft-command.ts';
+import { getFamily, parseFamily } from '../../../../agent/network/netlink/core/generic-netlink.ts';
 import type { NetworkState } from '../../../../lib/domain/assignment.ts';
 import type { Clock } from '../../../../lib/seams.ts';
 import { projectRoot } from '../../../../platform/project.ts';
@@ -249,7 +248,8 @@ describe('an encrypted network on a kernel with WireGuard', { skip }, () => {
 
   it('reads all peers of a large swarm, and removes those of unknown nodes', async () => {
     const [host] = overlay.hosts;
-    const family = parseFamily((await sendAll(host.send, [getFamily()]))[0]?.messages ?? []) ?? assert.fail();
+    const family =
+      parseFamily((await sendAll(host.send, [getFamily('wireguard')]))[0]?.messages ?? []) ?? assert.fail();
     const countPeers = async () =>
       parseDevice((await sendAll(host.send, [getDevice(family, 'skep-wg0')]))[0]?.messages ?? [])?.peers
         .length;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { getFamily } from '../../../../agent/network/encryption/core/wireguard-codec.ts';
 import { createEncryption } from '../../../../agent/network/encryption/encryption.ts';
+import { getFamily } from '../../../../agent/network/netlink/core/generic-netlink.ts';
 import { dumpMessage } from '../../../../agent/network/netlink/core/netlink-codec.ts';
 
 /** The answer of a kernel that has WireGuard. */
@@ -19,7 +19,7 @@ describe('a comparison of encrypted networks with the kernel', () => {
       send: async (messages) =>
         messages.map(({ description }) => {
           if (description === dumpMessage('routes').description) routeReads++;
-          return { errno: 0, messages: description === getFamily().description ? [FAMILY] : [] };
+          return { errno: 0, messages: description === getFamily('wireguard').description ? [FAMILY] : [] };
         }),
       clock: { nowMs: () => 0, schedule: () => () => undefined },
       log: () => undefined,

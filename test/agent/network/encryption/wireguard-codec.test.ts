@@ -6,12 +6,10 @@ import {
   createLink,
   deleteEncryptedRoute,
   getDevice,
-  getFamily,
   keyBytes,
   keyText,
   parseDevice,
   parseEncryptedRoutes,
-  parseFamily,
   parseLink,
   readSocketAddress,
   replaceEncryptedRoute,
@@ -20,6 +18,7 @@ import {
   socketAddressBytes,
 } from '../../../../agent/network/encryption/core/wireguard-codec.ts';
 import { newKeyPair } from '../../../../agent/network/encryption/encryption.ts';
+import { getFamily, parseFamily } from '../../../../agent/network/netlink/core/generic-netlink.ts';
 import { findLink, setLinkUp } from '../../../../agent/network/netlink/core/netlink-codec.ts';
 import { formatAddress6 } from '../../../../lib/network/ip-address.ts';
 
@@ -33,7 +32,7 @@ describe('netlink messages for WireGuard', () => {
   it('find the number of the family by its name', () => {
     // Length 36, type 16, flags request and acknowledge; command 3 (get family); attribute 2: "wireguard".
     assert.equal(
-      hex(getFamily().bytes),
+      hex(getFamily('wireguard').bytes),
       `24000000100005000000000000000000${'03010000'}${'0e000200'}${'776972656775617264000000'}`,
     );
     const answer = Buffer.from(

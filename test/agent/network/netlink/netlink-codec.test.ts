@@ -93,11 +93,11 @@ describe('the netlink codec', () => {
         mac,
         address,
         fc.integer({ min: 1, max: 65_535 }),
-        (linkIndex, hardware, local, port) => {
-          const vxlan = { id: 21_323, local, port, learning: false };
+        fc.boolean(),
+        (linkIndex, hardware, local, port, hasChecksums) => {
+          const vxlan = { id: 21_323, local, port, learning: false, hasChecksums };
           const link = { index: linkIndex, name: 'skep0', mac: hardware, mtu: 1450, vxlan };
-          const { bytes } = createVxlan({ ...link, omitsChecksums: false });
-          assert.deepEqual(parser.parseLinks([bytes]), [{ ...link, up: false }]);
+          assert.deepEqual(parser.parseLinks([createVxlan(link).bytes]), [{ ...link, up: false }]);
         },
       ),
     );
