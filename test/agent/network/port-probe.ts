@@ -44,6 +44,8 @@ function open(
   if (protocol === 'tcp') {
     const socket = connect({ host, port, ...(source === undefined ? {} : { localAddress: source }) });
     socket.on('data', (data) => onAnswer(String(data))).on('error', onEnd);
+    // The server never closes. Node.js reports a reset as an end if it finds it together with unread data.
+    socket.on('end', onEnd);
     return (text: string) => socket.write(text);
   }
   const socket = createSocket(host.includes(':') ? 'udp6' : 'udp4');
