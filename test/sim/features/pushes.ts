@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict';
 import { orRollBack } from '../../../cli/commands/git/refused-push.ts';
-import type { Service, Task } from '../../../lib/domain/objects.ts';
+import type { Deploy, Service, Task } from '../../../lib/domain/objects.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { isCommandJob } from '../../../lib/services/deploy-commands.ts';
 import { filesOfSpec } from '../../../lib/services/file-versions.ts';
 import { phaseOf } from '../../../manager/rules/versions/phase.ts';
+import { recordedServices } from '../../../manager/rules/web/past-sites.ts';
 import { pause } from '../../../platform/system-clock.ts';
 import { versionOf } from '../cluster/versions.ts';
 import type { Feature, World } from '../cluster/world.ts';
@@ -31,13 +32,30 @@ function servicesOfBlog(world: World): readonly Service[] {
   return servicesOf(world).filter((service) => isOfBlog(service.spec) && !isCommandJob(service));
 }
 
+/**
+ * Reports whether a push failed while it was itself bringing a service back from the version of an earlier push. That
+ * version runs until the update has passed, and may need the services that came with it.
+ */
+function wasReturning(push: Deploy, before: readonly Service[]): boolean {
+  return recordedServices(push).some(({ name, before: from, after: to }) => {
+    const earlier = before.find(({ spec }) => spec.name === name)?.spec;
+    if (earlier === undefined || from === undefined || to === undefined) return false;
+    const version = versionOf(earlier.task);
+    const isChanging = push.parts.some((part) => part.name === name && part.result === 'changing');
+    return isChanging && versionOf(to.task) === version && versionOf(from.task) !== version;
+  });
+}
+
 /** Checks that a refused push has left the stack as it was. */
-function checkUndone(world: World, before: readonly Service[]): void {
+function checkUndone(world: World, push: Deploy, before: readonly Service[]): void {
   const now = servicesOfBlog(world);
   const added = now.find(
     ({ id, prunedUntilMs }) => prunedUntilMs === undefined && before.every((earlier) => earlier.id !== id),
   );
-  assert.ok(added === undefined, `undo: a refused push keeps ${added?.spec.name}`);
+  assert.ok(
+    added === undefined || wasReturning(push, before),
+    `undo: a refused push keeps ${added?.spec.name}`,
+  );
   // A version that was still on its way is nothing to return to.
   for (const earlier of before.filter(
     (one) =>
@@ -88,13 +106,14 @@ export const PUSHES: Feature = {
         await pause(world.inputs.clock, POLL_MS);
       completed = undefined;
       counts[result.isSuccess ? 'accepted pushes' : 'refused pushes']++;
-      const { state, number = 0, rollbackId = '' } = stored() ?? {};
+      const deploy = stored();
+      const { number = 0, rollbackId = '' } = deploy ?? {};
       // A deploy whose leader died before the answer may be stored in between.
       if (number === lastNumber + 1) starts.set(number, { before, startedAtMs });
       // Earlier pushes that never had a result are taken back too. The changes of other users stay.
       const start = starts.get((world.view?.deploys.get(rollbackId)?.returnsTo ?? number - 1) + 1);
-      if (state === 'failed' && start !== undefined && world.shell.isIdleSince(start.startedAtMs))
-        checkUndone(world, start.before);
+      if (deploy?.state === 'failed' && start !== undefined && world.shell.isIdleSince(start.startedAtMs))
+        checkUndone(world, deploy, start.before);
       return result;
     };
     ownerIn(world).ways.push([10, push]);
