@@ -24,6 +24,9 @@ echo ready
 cat > /dev/null
 kill $! 2> /dev/null
 `;
+/** The place of the flags after the name in /proc/PID/stat, and one of them (linux/sched.h). */
+const FLAGS_FIELD = 6;
+const PF_EXITING = 4;
 /** The reason to skip tests of playgrounds, or false. */
 export const skip = process.getuid?.() === 0 ? false : 'needs root';
 
@@ -49,8 +52,9 @@ export async function remains(name: string): Promise<readonly string[]> {
   };
   for (const pid of (await readdir('/proc')).filter((entry) => /^\d+$/.test(entry))) {
     if (!readNow(`/proc/${pid}/cgroup`).includes(`/${CGROUP_ROOT}/${name}/`)) continue;
-    // Dead processes that their parent has not collected yet hold no resources.
-    if (/^State:\s+[^ZX\s]/m.test(readNow(`/proc/${pid}/status`))) found.push(`process ${pid}`);
+    // A process that exits is listed until it gets a processor once more, and its parent collects it.
+    const flags = readNow(`/proc/${pid}/stat`).split(') ').at(-1)?.split(' ')[FLAGS_FIELD];
+    if (flags !== undefined && (Number(flags) & PF_EXITING) === 0) found.push(`process ${pid}`);
   }
   return found;
 }
