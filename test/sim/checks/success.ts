@@ -58,6 +58,34 @@ function checkServed(world: World, service: Service, { readyNodes }: CommandResu
   }
 }
 
+function hasProvenVersion({ view, versions }: World, { id, spec, unproven }: Service): boolean {
+  if (unproven === 'spec' || versions.flawOf(spec.task) !== 'none') return false;
+  return (view?.tasksOfService(id) ?? []).some(
+    (task) => versionOf(task.spec) === versionOf(spec.task) && task.runningSinceMs !== undefined,
+  );
+}
+
+/** If a command keeps a version that has run, its other changes may first run in the version of the next user. */
+function watchSuccessors(world: World, unchanged: readonly Service[]) {
+  const kept = new Set(unchanged.filter((service) => hasProvenVersion(world, service)));
+  const states = new Map<string, 'ordered' | 'ran'>();
+  return {
+    hasRun: (name: string): boolean => states.get(name) === 'ran',
+    look(view: StoreView): void {
+      for (const before of kept) {
+        const service = view.services.get(before.id);
+        if (service === undefined) continue;
+        const [{ name }, version] = [service.spec, versionOf(service.spec.task)];
+        if (version === versionOf(before.spec.task)) {
+          // The command may have been stored after the other version, and then it does change the service.
+          if (states.delete(name)) kept.delete(before);
+        } else if (runsVersion(view, service, version)) states.set(name, 'ran');
+        else if (!states.has(name)) states.set(name, 'ordered');
+      }
+    },
+  };
+}
+
 /** Runs a command that waits for these versions, which are given by the names of their services. */
 export async function expectRunning(
   world: World,
@@ -67,8 +95,11 @@ export async function expectRunning(
   const missing = new Map(versions);
   const isAsked = ({ spec }: Service) => versionOf(spec.task) === versions.get(spec.name);
   // The command does not change these, so their tasks also count after another user has ordered the next version.
-  const unchangedIds = [...(world.view?.services.values() ?? [])].filter(isAsked).map(({ id }) => id);
+  const unchanged = [...(world.view?.services.values() ?? [])].filter(isAsked);
+  const unchangedIds = unchanged.map(({ id }) => id);
+  const successors = watchSuccessors(world, unchanged);
   const look = (view: StoreView): void => {
+    successors.look(view);
     for (const service of view.services.values()) {
       const version = missing.get(service.spec.name);
       if (version === undefined || !(isAsked(service) || unchangedIds.includes(service.id))) continue;
@@ -79,7 +110,10 @@ export async function expectRunning(
   if (!result.isSuccess) return result;
   for (const [name, version] of versions) {
     const service = serviceNamed(world, name);
-    assert.ok(!missing.has(name), `success: version ${version} of ${name} has not run`);
+    assert.ok(
+      !missing.has(name) || successors.hasRun(name),
+      `success: version ${version} of ${name} has not run`,
+    );
     if (service !== undefined && world.versions.flawOf(service.spec.task) !== 'crashes')
       checkServed(world, service, result);
     else if (
