@@ -34,7 +34,7 @@ const separateParts: Plugin = {
     onResolve({ filter: /^\./ }, ({ kind, resolveDir, path: imported }) => {
       if (kind !== 'dynamic-import') return undefined;
       const file = path.join(resolveDir, imported);
-      const name = parts.get(file) ?? `${parts.size}-${path.basename(file, '.ts')}`;
+      const name = path.relative(root, file).replace(/\.ts$/, '').replaceAll('/', '.');
       parts.set(file, name);
       return { path: `./${name}.cjs`, external: true };
     });

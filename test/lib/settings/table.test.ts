@@ -80,7 +80,7 @@ describe('the table of settings', () => {
     const withText = (text: string) =>
       names.filter((name) => readFileSync(join(folder, name), 'utf8').includes(text));
     const withTable = withText('Requests per client');
-    const ofList = withText('"List services"').filter((name) => name.endsWith('-list.cjs'));
+    const ofList = withText('"List services"').filter((name) => name.endsWith('.list.cjs'));
     assert.deepEqual([withTable.length > 0, ofList.length], [true, 1]);
     assert.deepEqual(
       ['main.cjs', ...ofList].filter((name) => withTable.includes(name)),
