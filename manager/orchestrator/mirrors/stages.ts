@@ -26,6 +26,8 @@ import { followersTo, swapped } from './phases.ts';
 /** The longest time for which a stage keeps tasks stopped, and for which a move waits for a node that it cannot reach. */
 const MAX_STOP_MS = 10 * 60_000;
 const MAX_CONNECT_MS = 2 * 60_000;
+/** The pause after a failed move. An attempt interrupts running tasks, but stopped ones only gain by it. */
+const LEAVE_RETRY_MS = { running: 10 * 60_000, stopped: 5_000 };
 
 /** Jobs, backups and restores are not interrupted. */
 function isBusy({ view }: MirrorPass, { id, hold }: Volume): boolean {
@@ -152,6 +154,23 @@ function moveProblem(scope: MirrorPass, volume: MirroredVolume, toNodeId: string
   return isLate ? `the copy on ${hostOf(view, target)} has not caught up` : undefined;
 }
 
+/** Returns why a switch ends whose target cannot take over now; undefined if it waits for that node to be ready or down. */
+function whyInterrupted(
+  scope: MirrorPass,
+  group: readonly Volume[],
+  moving: readonly MirroredVolume[],
+  toNodeId: string,
+): string | undefined {
+  const { view } = scope;
+  const refusals = refusalsOfNodes(scope, group);
+  const canGoBack = !moving.some(({ nodeId }) => refusals.has(nodeId));
+  if (!canGoBack && view.nodes.get(toNodeId)?.status.state !== 'ready') return undefined;
+  const faults = moving.map(
+    ({ mirror }) => mirror.plan.secondary && faultOf(view, mirror, mirror.plan.secondary),
+  );
+  return faults.find(Boolean) ?? 'its copies lost each other during the switch';
+}
+
 function continueMove(
   scope: MirrorPass,
   group: readonly Volume[],
@@ -170,8 +189,10 @@ function continueMove(
   if (staying !== undefined)
     return fail(`its tasks also use volume ${staying.id}, which is not part of this move`);
   const unstopped = moving.filter(({ mirror }) => mirror.plan.stage !== 'switching');
-  if (followersTo(view, group, toNodeId) === undefined)
-    return unstopped.length < moving.length ? fail('its copies lost each other during the switch') : [];
+  if (followersTo(view, group, toNodeId) === undefined) {
+    const cause = unstopped.length < moving.length && whyInterrupted(scope, group, moving, toNodeId);
+    return cause ? fail(cause) : [];
+  }
   if (unstopped.length > 0) {
     if (moving.some((volume) => isBusy(scope, volume))) return [];
     const refusal = refusalsOfNodes(scope, group).get(toNodeId) ?? moving.map(otherUser).find(Boolean);
@@ -192,6 +213,13 @@ function hasToLeave(scope: MirrorPass, { id, nodeId }: Volume, group: readonly V
   return isWaiting && refusalsOfNodes(scope, group).has(nodeId);
 }
 
+function mayLeaveAgain(scope: MirrorPass, { id, lastMove }: Volume): boolean {
+  if (lastMove?.problem === undefined) return true;
+  const tasks = scope.tasksOf(id).filter(isWanted);
+  const areStopped = tasks.length > 0 && tasks.every(({ status }) => status.state !== 'RUNNING');
+  return hasLasted(scope, lastMove.endedAtMs, LEAVE_RETRY_MS[areStopped ? 'stopped' : 'running']);
+}
+
 /** Moves the volumes of the same tasks together, for a user or because their node cannot have the tasks. */
 export function decideMove(scope: MirrorPass, group: readonly Volume[]): readonly Volume[] {
   const { view, context } = scope;
@@ -204,8 +232,7 @@ export function decideMove(scope: MirrorPass, group: readonly Volume[]): readonl
   const leaving = mirrored.find((volume) => hasToLeave(scope, volume, group));
   const toNodeId = leaving?.mirror.plan.secondary?.nodeId;
   if (leaving === undefined || toNodeId === undefined || !isServed(view, leaving)) return [];
-  const { problem, endedAtMs = 0 } = leaving.lastMove ?? {};
-  if (problem !== undefined && !hasLasted(scope, endedAtMs, MAX_STOP_MS)) return [];
+  if (!mayLeaveAgain(scope, leaving)) return [];
   const followers = followersTo(view, group, toNodeId) ?? [];
   if (
     followers.some(({ mirror }) => mirror.plan.stage !== 'active') ||

@@ -4,7 +4,7 @@ function losingWrites(name: string, ...replacements: readonly Replacement[]): Pl
   return { name, features: ['mirrors'], rule: 'but lacks earlier ones', replacements };
 }
 
-/** Bugs that lose acknowledged writes of a replicated volume. */
+/** Bugs that lose acknowledged writes of a replicated volume, or keep its tasks stopped. */
 export const MIRROR_BUGS: readonly PlantedBug[] = [
   losingWrites('thaws the copy that has lost its place', {
     module: 'agent/volumes/mirrors/copy-work',
@@ -34,4 +34,28 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
     from: 'volumes.userIds(name)',
     to: '(isPlanted ? [] : volumes.userIds(name))',
   }),
+  {
+    name: 'ends the switch of a drain when the other node is late',
+    features: ['mirrors'],
+    rule: 'a switch fails although both copies are current',
+    replacements: [
+      {
+        module: 'manager/orchestrator/mirrors/stages',
+        from: 'const canGoBack =',
+        to: 'const canGoBack = isPlanted ||',
+      },
+    ],
+  },
+  {
+    name: 'lets stopped tasks wait long after a failed switch',
+    features: ['mirrors'],
+    rule: 'no other node writes after a drain',
+    replacements: [
+      {
+        module: 'manager/orchestrator/mirrors/stages',
+        from: 'const areStopped =',
+        to: 'const areStopped = !isPlanted &&',
+      },
+    ],
+  },
 ];

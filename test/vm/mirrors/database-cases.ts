@@ -207,8 +207,11 @@ export const CASES: readonly (readonly [name: string, run: Case])[] = [
     async (scene) => {
       const { swarm, primary, secondary } = scene;
       const drained = swarm.skep(`node update --availability drain --wait ${primary.name}`);
-      await Promise.all([drained, timeFailover(scene, primary, secondary)]);
-      await swarm.skep(`node update --availability active ${primary.name}`);
+      try {
+        await Promise.all([drained, timeFailover(scene, primary, secondary)]);
+      } finally {
+        await swarm.skep(`node update --availability active ${primary.name}`);
+      }
     },
   ],
   [

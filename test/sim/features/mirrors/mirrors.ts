@@ -15,13 +15,14 @@ import { killDaemon, startDaemon } from '../../node/node.ts';
 import { readAll } from '../volumes/orders.ts';
 import { cutBetween, mirrorFaults } from './faults.ts';
 import { createMachines, type Machines } from './machines.ts';
-import { hangThePrimary, returnFromImage } from './single-faults.ts';
+import { disturbADrain, hangThePrimary, returnFromImage } from './single-faults.ts';
 
 const SERVICE = 'bank';
 const GIBIBYTE = 1024 ** 3;
 const FAILOVER_LIMIT_MS = 60_000;
 /** One in so many seeds ends with a state that has gone back. */
 const SEEDS_PER_RESTORE = 10;
+const SEEDS_PER_DRAIN = 2;
 
 interface Bank {
   readonly world: World;
@@ -39,6 +40,8 @@ const CASES = [
   'failovers',
   'primaries that go on alone',
   'switches to the other copy',
+  'switches that wait for a node',
+  'drains after a failed switch',
   'replaced copies',
   'volumes that leave a mirror',
   'plans that nodes give back',
@@ -296,6 +299,7 @@ export const MIRRORS: Feature = {
         ...(chance.happens(0.6)
           ? [() => chance.pick([loseThePrimary, hangThePrimary, returnFromImage])(bank)]
           : []),
+        ...(world.plan.seed % SEEDS_PER_DRAIN === 1 ? [() => disturbADrain(bank)] : []),
         ...(world.plan.seed % SEEDS_PER_RESTORE === 0 ? [() => forgetPlans(bank)] : []),
       ],
       counts: () => counts,
