@@ -1,6 +1,7 @@
 // How the files of a volume enter and leave a mirror, and how its tasks change to the other copy.
 
-import { isWanted, type MirrorCopy, type Volume } from '../../../lib/domain/objects.ts';
+import { takesNewTasks } from '../../../lib/cluster/nodes.ts';
+import { hasReached, isWanted, type MirrorCopy, type Volume } from '../../../lib/domain/objects.ts';
 import {
   copiesOf,
   hasFilesInMirror,
@@ -155,20 +156,13 @@ function moveProblem(scope: MirrorPass, volume: MirroredVolume, toNodeId: string
 }
 
 /** Returns why a switch ends whose target cannot take over now; undefined if it waits for that node to be ready or down. */
-function whyInterrupted(
-  scope: MirrorPass,
-  group: readonly Volume[],
-  moving: readonly MirroredVolume[],
-  toNodeId: string,
-): string | undefined {
-  const { view } = scope;
-  const refusals = refusalsOfNodes(scope, group);
-  const canGoBack = !moving.some(({ nodeId }) => refusals.has(nodeId));
-  if (!canGoBack && view.nodes.get(toNodeId)?.status.state !== 'ready') return undefined;
-  const faults = moving.map(
-    ({ mirror }) => mirror.plan.secondary && faultOf(view, mirror, mirror.plan.secondary),
-  );
-  return faults.find(Boolean) ?? 'its copies lost each other during the switch';
+function whyInterrupted({ view }: MirrorPass, { nodeId, mirror }: MirroredVolume): string | undefined {
+  const { phase, primary, secondary = primary } = mirror.plan;
+  const node = view.nodes.get(nodeId);
+  const canGoBack = node !== undefined && takesNewTasks(node);
+  const isSilent = view.nodes.get(secondary.nodeId)?.status.state !== 'ready';
+  if (isSilent && phase === 'in-sync' && !canGoBack) return undefined;
+  return faultOf(view, mirror, secondary) ?? 'its copies lost each other during the switch';
 }
 
 function continueMove(
@@ -190,7 +184,8 @@ function continueMove(
     return fail(`its tasks also use volume ${staying.id}, which is not part of this move`);
   const unstopped = moving.filter(({ mirror }) => mirror.plan.stage !== 'switching');
   if (followersTo(view, group, toNodeId) === undefined) {
-    const cause = unstopped.length < moving.length && whyInterrupted(scope, group, moving, toNodeId);
+    if (unstopped.length === moving.length) return [];
+    const cause = moving.map((volume) => whyInterrupted(scope, volume)).find(Boolean);
     return cause ? fail(cause) : [];
   }
   if (unstopped.length > 0) {
@@ -213,10 +208,10 @@ function hasToLeave(scope: MirrorPass, { id, nodeId }: Volume, group: readonly V
   return isWaiting && refusalsOfNodes(scope, group).has(nodeId);
 }
 
-function mayLeaveAgain(scope: MirrorPass, { id, lastMove }: Volume): boolean {
+function mayLeaveAgain(scope: MirrorPass, { lastMove }: Volume, group: readonly Volume[]): boolean {
   if (lastMove?.problem === undefined) return true;
-  const tasks = scope.tasksOf(id).filter(isWanted);
-  const areStopped = tasks.length > 0 && tasks.every(({ status }) => status.state !== 'RUNNING');
+  const tasks = group.flatMap(({ id }) => scope.tasksOf(id)).filter(isWanted);
+  const areStopped = tasks.length > 0 && tasks.every(({ status }) => !hasReached(status.state, 'ASSIGNED'));
   return hasLasted(scope, lastMove.endedAtMs, LEAVE_RETRY_MS[areStopped ? 'stopped' : 'running']);
 }
 
@@ -232,7 +227,7 @@ export function decideMove(scope: MirrorPass, group: readonly Volume[]): readonl
   const leaving = mirrored.find((volume) => hasToLeave(scope, volume, group));
   const toNodeId = leaving?.mirror.plan.secondary?.nodeId;
   if (leaving === undefined || toNodeId === undefined || !isServed(view, leaving)) return [];
-  if (!mayLeaveAgain(scope, leaving)) return [];
+  if (!mayLeaveAgain(scope, leaving, group)) return [];
   const followers = followersTo(view, group, toNodeId) ?? [];
   if (
     followers.some(({ mirror }) => mirror.plan.stage !== 'active') ||

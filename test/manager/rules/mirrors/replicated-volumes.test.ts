@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { MirrorReport, NodeDescription } from '../../../../lib/domain/objects.ts';
+import type { MirrorReport, NodeDescription, NodeState } from '../../../../lib/domain/objects.ts';
 import { copiesOf } from '../../../../lib/services/replicated-volumes.ts';
 import { changesForOnlyManager } from '../../../../manager/backup/core/only-manager.ts';
 import { CONTROLLERS } from '../../../../manager/control-loop.ts';
@@ -26,7 +26,7 @@ async function openSwarm(fields: Partial<NodeDescription> = {}, role: 'manager' 
   const { store } = swarm;
   const context = { nowMs: Date.now(), newId: counter('id') };
   const nodeOf = (id: string) => store.view().nodes.get(id) ?? assert.fail(id);
-  const setNode = (id: string, change: Partial<NodeDescription>, state: 'ready' | 'down' = 'ready') => {
+  const setNode = (id: string, change: Partial<NodeDescription>, state: NodeState = 'ready') => {
     const node = store.view().nodes.get(id) ?? { ...nodeOf('m1'), id, version: 0, routerAddress: '' };
     const description = { ...(node.description ?? assert.fail()), hostname: id, ...change };
     const object = { ...node, description, spec: { ...node.spec, role }, status: { ...node.status, state } };
@@ -111,6 +111,48 @@ async function openProtected(serviceKeys = '') {
   assert.deepEqual([swarm.status().state, swarm.problems()], ['protected', []]);
   return swarm;
 }
+
+describe('the switch of a replicated volume', () => {
+  const addServiceThatAvoidsA = ({ must, image }: Awaited<ReturnType<typeof openProtected>>) =>
+    must(
+      ADMINISTRATOR,
+      `service create -d --no-resolve-image --name report --constraint node.hostname!=a --mount src=${NAME},dst=/d,readonly ${image}`,
+    );
+
+  it('is not repeated soon for a task that waits, while another one starts', async () => {
+    const swarm = await openProtected();
+    const { store, volume, decide, context } = swarm;
+    const lastMove = { toNodeId: 'b', endedAtMs: context.nowMs, problem: 'a: the device is busy' };
+    await store.update(() => [{ kind: 'put', object: { ...volume(), lastMove } }]);
+    await addServiceThatAvoidsA(swarm);
+    await decide(60_000);
+    assert.equal(volume().move, undefined);
+    await decide(10 * 60_000);
+    assert.equal(volume().move?.toNodeId, 'b');
+  });
+
+  it('ends when its target is silent, if some tasks can go back', async () => {
+    const swarm = await openProtected();
+    const { setNode, volume, plan, decide } = swarm;
+    await addServiceThatAvoidsA(swarm);
+    await decide();
+    assert.equal(plan().stage, 'switching');
+    await setNode('b', {}, 'disconnected');
+    await decide();
+    assert.deepEqual([plan().stage, volume().lastMove?.problem], ['active', 'b is disconnected']);
+  });
+
+  it('waits for a silent target during a drain, until the copies part', async () => {
+    const { must, setNode, tell, plan, decide } = await openProtected();
+    await must(ADMINISTRATOR, 'node update --availability drain a');
+    await decide();
+    await setNode('b', {}, 'disconnected');
+    await decide();
+    assert.equal(plan().stage, 'switching');
+    for (let round = 0; round < 2; round++) await tell('a', { ...APART, connection: 'standalone' });
+    assert.deepEqual([plan().stage, plan().phase], ['active', 'alone']);
+  });
+});
 
 describe('a replicated volume', () => {
   for (const [fields, role, reason] of [
