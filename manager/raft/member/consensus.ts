@@ -402,6 +402,9 @@ function changeMembers(member: RunningMember, entry: Entry): void {
     addresses.set(memberId, address);
   }
   peers.setAddresses(addresses);
+  // The others use a change only once they know that it is committed, and may be no quorum before. An entry tells them
+  // at once, and makes the longest log one whose member knows.
+  if (member.core.role === 'StateLeader') node.propose(NO_DATA);
 }
 
 /** Replaces the whole state of this member by a snapshot from the leader. */

@@ -63,11 +63,12 @@ export function createWriteQueue(options: WriteQueueOptions): WriteQueue {
     const latest = hardState ?? storage.initialState().hardState;
     const { term, vote, commit } = hardStateOnDisk ?? EMPTY_HARD_STATE;
     const isNewTermOrVote = latest.term !== term || latest.vote !== vote;
-    const maxLag = commit < lastChangeIndex ? 1 : MAX_COMMIT_LAG;
     lastChangeIndex = entries.findLast(({ type }) => type !== 'EntryNormal')?.index ?? lastChangeIndex;
-    // If only the commit index changed, skip the write: the index is stored with a later one.
-    if (entries.length > 0 || isNewTermOrVote) {
-      const mustWriteHardState = isNewTermOrVote || latest.commit - commit >= maxLag;
+    const mayCommitChange = commit < lastChangeIndex && commit < latest.commit;
+    // Any other commit index causes no write of its own: it is stored with later entries.
+    const isCommitDue = entries.length > 0 && latest.commit - commit >= MAX_COMMIT_LAG;
+    const mustWriteHardState = isNewTermOrVote || mayCommitChange || isCommitDue;
+    if (entries.length > 0 || mustWriteHardState) {
       await diskLog.append(entries.map(toLogEntry), mustWriteHardState ? latest : undefined);
       if (mustWriteHardState) hardStateOnDisk = latest;
     }

@@ -37,6 +37,18 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     ],
   },
   {
+    name: 'confirms a promotion before it tells the other managers',
+    features: ['consensus'],
+    rule: 'a majority with a new voter elects a leader',
+    replacements: [
+      {
+        module: 'manager/raft/member/consensus',
+        from: "member.core.role === 'StateLeader'",
+        to: "!isPlanted && member.core.role === 'StateLeader'",
+      },
+    ],
+  },
+  {
     name: 'counts votes of an earlier term',
     features: ['consensus'],
     replacements: [

@@ -68,6 +68,21 @@ describe('the write queue', () => {
       assert.equal(await write(work(4, 3)), 2);
     }));
 
+  it('stores the commit index of a change of the members although no entry follows', () =>
+    withQueue(async (write) => {
+      await write(work(1, 0, 'EntryConfChangeV2'));
+      assert.equal(await write({ ...work(1, 1), entries: [] }), 1);
+      await write(work(2, 1));
+      assert.equal(await write({ ...work(2, 2), entries: [] }), 1);
+    }));
+
+  it('stores the commit index of a change of the members that arrives in the same write', () =>
+    withQueue(async (write) => {
+      await write(work(1, 0));
+      const changes = [2, 3].flatMap((index) => work(index, 2, 'EntryConfChangeV2').entries);
+      assert.equal(await write({ ...work(3, 2), entries: changes }), 2);
+    }));
+
   it('writes all waiting requests in order', () =>
     withQueue(async (write, diskLog) => {
       await write(work(1, 0), work(2, 0), work(3, 0));

@@ -4,6 +4,7 @@ import type { ManagerMachine } from '../../cluster/manager.ts';
 import type { Fault, Feature, Undo, World } from '../../cluster/world.ts';
 import { createClients } from './clients.ts';
 import { checkHandOver, hangDisk } from './hanging-disks.ts';
+import { checkNewVoter } from './new-voters.ts';
 import { createOperator } from './operator.ts';
 
 const CLIENT_COUNT = 5;
@@ -67,6 +68,7 @@ export const CONSENSUS: Feature = {
     const { inputs, machines, threads } = world;
     const clients = createClients(CLIENT_COUNT, inputs, () => presentManagers(world));
     const operator = createOperator(inputs, machines, world.initialCount);
+    let hasTriedNewVoter = false;
     return {
       users: [...clients.users, operator.user],
       faults: FAULTS,
@@ -75,10 +77,12 @@ export const CONSENSUS: Feature = {
       finish: async () => {
         clients.checkHistories();
         await checkHandOver(world);
+        hasTriedNewVoter = await checkNewVoter(world);
       },
       counts: () => ({
         ...clients.counts(),
         ...operator.counts(),
+        'leaders lost after a promotion': Number(hasTriedNewVoter),
         'torn writes': machines.reduce((sum, { disk }) => sum + disk.tornWrites(), 0),
         snapshots: threads.snapshotsDelivered(),
       }),
