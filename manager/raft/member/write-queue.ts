@@ -72,22 +72,25 @@ export function createWriteQueue(options: WriteQueueOptions): WriteQueue {
       await diskLog.append(entries.map(toLogEntry), mustWriteHardState ? latest : undefined);
       if (mustWriteHardState) hardStateOnDisk = latest;
     }
+    // The commit index of a write ends before its own entries (`encodeBatch`).
+    if (mayCommitChange && entries.some(({ index }) => index <= latest.commit))
+      await diskLog.append([], latest);
     storage.append(entries);
     if (hardState !== undefined) storage.setHardState(hardState);
     options.onDone(work);
   };
 
   const writeSnapshot = async (work: Message, snapshot: Snapshot): Promise<void> => {
-    const hardState = lastHardState([work]) ?? storage.initialState().hardState;
+    const latest = lastHardState([work]) ?? storage.initialState().hardState;
+    // A crash can leave the snapshot without the entries after it.
+    const hardState = { ...latest, commit: Math.min(latest.commit, snapshot.index) };
     await options.saveSnapshot(snapshot);
     await diskLog.restartAfter({ index: snapshot.index, term: snapshot.term }, hardState);
     hardStateOnDisk = hardState;
     await diskLog.removeThrough(snapshot.index);
     storage.applySnapshot({ ...snapshot, data: new Uint8Array(0) });
     storage.setHardState(hardState);
-    if (work.entries.length > 0) await diskLog.append(work.entries.map(toLogEntry));
-    storage.append(work.entries);
-    options.onDone([work]);
+    await writeBatch([work]);
   };
 
   const run = async (): Promise<void> => {

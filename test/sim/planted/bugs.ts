@@ -49,6 +49,18 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     ],
   },
   {
+    name: 'forgets a promotion that arrives together with its commit index',
+    features: ['consensus'],
+    rule: 'a majority with a new voter elects a leader',
+    replacements: [
+      {
+        module: 'manager/raft/member/write-queue',
+        from: 'index <= latest.commit',
+        to: '!isPlanted && index <= latest.commit',
+      },
+    ],
+  },
+  {
     name: 'counts votes of an earlier term',
     features: ['consensus'],
     replacements: [

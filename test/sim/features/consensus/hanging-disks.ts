@@ -11,7 +11,7 @@ const HAND_OVER_MS = 10_000;
 const CHECK_RATE = 0.3;
 
 /** Returns the function that ends the fault. */
-function freeze(machine: ManagerMachine): () => void {
+export function freeze(machine: ManagerMachine): () => void {
   machine.hangingSyncs ??= [];
   return () => {
     for (const sync of machine.hangingSyncs ?? []) sync();
