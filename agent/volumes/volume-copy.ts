@@ -2,6 +2,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { request } from 'node:https';
 import type { Duplex, Readable, Writable } from 'node:stream';
 import type { PeerCertificate } from 'node:tls';
+import { FIND_LARGE_FILE, rsyncPasses } from '../../lib/backups/rsync-passes.ts';
 import { ensureError, SkepError } from '../../lib/errors.ts';
 import { isInstalled, runProgram, runUntilExit } from '../../platform/run-program.ts';
 import type { TransferTls } from '../images/transfer/transfer-server.ts';
@@ -20,7 +21,7 @@ const TAR_RECORDS = '--record-size=256K';
 const RSYNC_OPTIONS = [
   ...'--archive --hard-links --acls --xattrs --numeric-ids --one-file-system'.split(' '),
   // Modification times are compared with their nanoseconds.
-  ...'--modify-window=-1 --sparse --inplace --delete --blocking-io'.split(' '),
+  ...'--modify-window=-1 --delete --blocking-io'.split(' '),
 ];
 /** Connects rsync to file descriptor 3 instead of a remote shell. The command must end when the other side does. */
 const REMOTE_SHELL = "sh -c 'exec 4<&0; cat <&4 >&3 & exec cat <&3' sh";
@@ -163,6 +164,8 @@ export interface VolumeCopy {
   /** The path on the other node, without the kind. */
   readonly path: string;
   readonly folder: string;
+  /** Set if nothing writes to the volume any more. */
+  readonly isFinal: boolean;
   readonly signal: AbortSignal;
   /** Gets the number of received bytes from time to time. */
   readonly onBytes: (count: number) => void;
@@ -217,15 +220,23 @@ export async function copyEverything(copy: VolumeCopy): Promise<void> {
   if (end.code !== 0) throw failure(end, 'tar');
 }
 
+async function passesInto(folder: string, isFinal: boolean) {
+  const found = await runProgram('sh', ['-c', FIND_LARGE_FILE, folder], { timeoutMs: SYNC_TIMEOUT_MS });
+  return rsyncPasses(found, isFinal);
+}
+
 /** Copies what differs, and returns a line of rsync for each difference. With `isDryRun`, nothing is copied. */
 export async function copyChanges(copy: VolumeCopy, isDryRun = false): Promise<readonly string[]> {
-  const args = [
-    ...RSYNC_OPTIONS,
-    '--itemize-changes',
-    ...(isDryRun ? ['--dry-run'] : []),
-    '--rsh',
-    REMOTE_SHELL,
-  ];
+  if (isDryRun) return runRsync(copy, ['--dry-run']);
+  const lines: string[] = [];
+  for (const options of await passesInto(copy.folder, copy.isFinal))
+    lines.push(...(await runRsync(copy, options)));
+  return lines;
+}
+
+async function runRsync(copy: VolumeCopy, options: readonly string[]): Promise<readonly string[]> {
+  copy.signal.throwIfAborted();
+  const args = [...RSYNC_OPTIONS, ...options, '--itemize-changes', '--rsh', REMOTE_SHELL];
   const child = spawn('rsync', [...args, 'node::volume/', `${copy.folder}/`], {
     stdio: ['ignore', 'pipe', 'pipe', 'pipe'],
   });
@@ -251,9 +262,18 @@ export async function markRecentFilesStale(folder: string, sinceMs: number): Pro
 }
 
 /** Makes a folder of this node equal to another one. It waits for a copy that a killed daemon has left running. */
-export async function copyLocally(from: string, to: string): Promise<void> {
-  const end = await runUntilExit('flock', [to, 'rsync', ...RSYNC_OPTIONS, `${from}/`, `${to}/`]);
-  if (end.stderr.includes('No space left on device'))
-    throw new SkepError('RESOURCE_EXHAUSTED', 'there is no room for all files of the volume');
-  if (end.code !== 0 && end.code !== 24) throw failure(end, 'rsync');
+export async function copyLocally(from: string, to: string, isFinal: boolean): Promise<void> {
+  for (const options of await passesInto(to, isFinal)) {
+    const end = await runUntilExit('flock', [
+      to,
+      'rsync',
+      ...RSYNC_OPTIONS,
+      ...options,
+      `${from}/`,
+      `${to}/`,
+    ]);
+    if (end.stderr.includes('No space left on device'))
+      throw new SkepError('RESOURCE_EXHAUSTED', 'there is no room for all files of the volume');
+    if (end.code !== 0 && end.code !== 24) throw failure(end, 'rsync');
+  }
 }

@@ -216,7 +216,7 @@ export function createVolumeMoves(options: VolumeMovesOptions): VolumeMoves {
     const tls = identity();
     const source = { nodeId, address, clusterId: tls.clusterId, tls };
     const path = pathOf(name, moveId);
-    const volumeCopy: VolumeCopy = { source, path, folder, ...parts };
+    const volumeCopy: VolumeCopy = { source, path, folder, isFinal: final, ...parts };
     const wasComplete = completeRounds.delete(path);
     if (!final && (await volumes.isEmpty(name))) {
       requireSpace(name, usedBytes, (await programs.diskSpaceOf(folder)).freeBytes);

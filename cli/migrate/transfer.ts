@@ -1,14 +1,15 @@
 // rsync between two servers. Its bytes pass through this machine, so the servers need no access to each other.
 
 import { once } from 'node:events';
+import { FIND_LARGE_FILE, OVERWRITE, rsyncPasses } from '../../lib/backups/rsync-passes.ts';
 import { SkepError } from '../../lib/errors.ts';
 import type { Server } from '../commands/cluster/servers.ts';
 import { FLOCK, type Program, pipe, run, SYNC, sh, start } from './shell.ts';
 
 const EXACT = [
   ...'--archive --hard-links --acls --xattrs --numeric-ids --delete'.split(' '),
-  // Times are compared with their nanoseconds, and only the changed blocks of a file are written.
-  ...'--modify-window=-1 --sparse --inplace --no-whole-file'.split(' '),
+  // Times are compared with their nanoseconds.
+  '--modify-window=-1',
 ];
 /** Reproducible builds give their files the dates 0 and 1. */
 const MARK_STALE = ['touch', '--no-create', '--date=@12345'];
@@ -104,17 +105,33 @@ ${SYNC} --file-system .; mv "$old.new" "$old"; rm "$old.same" "$old.all"; }`;
   else await pipe(start(from, purpose, list), start(to, purpose, mark));
 }
 
+async function copyChanges(route: Route, isAtRest: boolean, last: string): Promise<void> {
+  const { to, target, isFile } = route;
+  // A single file keeps its inode, which has the lock.
+  if (isFile) return void (await rsync(route, [...EXACT, ...OVERWRITE], last));
+  const found = await run(to, `examine ${target}`, sh`sh -c ${FIND_LARGE_FILE} ${target}`);
+  for (const options of rsyncPasses(found, isAtRest)) await rsync(route, [...EXACT, ...options], last);
+}
+
 /** Copies files that are being written. After a sync, the next write to mapped memory changes the time of its file. */
 export async function copyWhileRunning(route: Route): Promise<void> {
   const { from, source, target } = route;
   await markChangedFiles(route);
   await run(from, `read ${source}`, sh`${SYNC} --file-system ${source}`);
-  await rsync(route, EXACT, sh`${SYNC} --file-system ${target}; [ $code = 0 ] || [ $code = ${VANISHED} ]`);
+  await copyChanges(
+    route,
+    false,
+    sh`${SYNC} --file-system ${target}; [ $code = 0 ] || [ $code = ${VANISHED} ]`,
+  );
 }
 
 export async function copyAtRest(route: Route): Promise<void> {
   await markChangedFiles(route);
-  await rsync(route, EXACT, sh`rm -f ${listOf(route)}; ${SYNC} --file-system ${route.target}; exit $code`);
+  await copyChanges(
+    route,
+    true,
+    sh`rm -f ${listOf(route)}; ${SYNC} --file-system ${route.target}; exit $code`,
+  );
 }
 
 /** Returns the names of files that differ, or of the last thousands. `content` ignores times and additional files. */

@@ -50,12 +50,12 @@ async function rewrite(path: string, text: string): Promise<void> {
 }
 
 async function copyFiles(from: string, to: string, isFinal: boolean): Promise<void> {
-  if (isFinal) await copyLocally(from, to);
+  if (isFinal) await copyLocally(from, to, isFinal);
   else await markRecentFilesStale(to, 0);
   for (let round = 0; !isFinal && round < LIVE_ROUNDS; round++) {
     const sinceMs = Date.now();
     await syncVolume(from);
-    await copyLocally(from, to);
+    await copyLocally(from, to, isFinal);
     await markRecentFilesStale(to, sinceMs);
   }
   await syncVolume(to);

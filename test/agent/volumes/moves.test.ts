@@ -8,6 +8,7 @@ import { describe, it, type TestContext } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
 import { makeFolder } from '../../harness/folder.ts';
 import { refusal } from '../../harness/refusal.ts';
+import { checkEditedFiles, checkLargeFile, makeSmallDisk } from '../../samples/edited-files.ts';
 import { reasonToSkip } from '../images/store/workspace.ts';
 import { startMovingNodes } from './moving-nodes.ts';
 import { user, wanted } from './volume-place.ts';
@@ -31,6 +32,15 @@ async function openNodes(test: TestContext, toFolder?: string) {
   test.after(nodes.close);
   const { mountpoint } = await nodes.from.create({ name: 'data', driver: '', labels: { tier: 'gold' } });
   return { nodes, mountpoint };
+}
+
+async function openRounds(test: TestContext, toFolder?: string) {
+  const { nodes, mountpoint } = await openNodes(test, toFolder);
+  return {
+    from: mountpoint,
+    to: () => nodes.to.inspect('data').mountpoint,
+    copy: (final: boolean) => nodes.copy('data', { final }),
+  };
 }
 
 describe('copying a volume to another node', { skip: reasonToSkip() }, () => {
@@ -58,6 +68,12 @@ describe('copying a volume to another node', { skip: reasonToSkip() }, () => {
     const blocks = execFileSync('stat', ['-c', '%b', join(moved.mountpoint, 'sparse')], { encoding: 'utf8' });
     assert.ok(Number(blocks) * 512 < MEBIBYTE, 'the sparse file takes no space');
   });
+
+  it('has every byte of files that are edited meanwhile', async (test) =>
+    checkEditedFiles(await openRounds(test)));
+
+  it('updates a file that does not fit twice', async (test) =>
+    checkLargeFile(await openRounds(test, join(makeSmallDisk(test), 'volumes'))));
 
   it('reports a failure that happens while its progress is being sent', async (test) => {
     const { nodes } = await openNodes(test);

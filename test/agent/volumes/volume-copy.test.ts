@@ -1,20 +1,29 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { writeFileSync } from 'node:fs';
+import { symlinkSync, writeFileSync } from 'node:fs';
 import { createServer as createTlsServer } from 'node:https';
 import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import { describe, it, type TestContext } from 'node:test';
-import { copyChanges, copyEverything, requireCopyPrograms } from '../../../agent/volumes/volume-copy.ts';
+import {
+  copyChanges,
+  copyEverything,
+  copyLocally,
+  markRecentFilesStale,
+  requireCopyPrograms,
+} from '../../../agent/volumes/volume-copy.ts';
 import { createRootAuthority } from '../../../manager/ca/root-authority.ts';
 import { systemRandom } from '../../../platform/system-clock.ts';
 import { makeFolder } from '../../harness/folder.ts';
+import { checkEditedFiles, checkLargeFile, makeSmallDisk } from '../../samples/edited-files.ts';
+import { reasonToSkip } from '../images/store/workspace.ts';
 import { identityOf } from '../images/transfer/transfer-cluster.ts';
 
-/** Lets the process find only these programs until the test ends. */
+/** Lets the process find only these programs, and those of every system, until the test ends. */
 function installOnly(test: TestContext, ...programs: readonly string[]): void {
   const folder = makeFolder(test);
   for (const program of programs) writeFileSync(join(folder, program), '', { mode: 0o755 });
+  for (const program of ['sh', 'stat', 'find']) symlinkSync(`/usr/bin/${program}`, join(folder, program));
   const { PATH } = process.env;
   process.env.PATH = folder;
   test.after(() => {
@@ -54,6 +63,7 @@ describe('a node without the programs that copy volumes', () => {
         source: { nodeId: 'h1', address, clusterId: 'cluster', tls },
         path: '/v1/volumes/data?move=1',
         folder: makeFolder(test),
+        isFinal: false,
         signal: new AbortController().signal,
         onBytes: () => undefined,
       });
@@ -80,8 +90,27 @@ it('an interrupted copy ends with all its processes', { timeout: 60_000 }, async
     source: { nodeId: 'h1', address, clusterId: 'cluster', tls },
     path: '/v1/volumes/data?move=1',
     folder: makeFolder(test),
+    isFinal: false,
     signal: end.signal,
     onBytes: () => undefined,
   });
   await assert.rejects(copying, /interrupted/);
+});
+
+describe('a copy on one node', () => {
+  function rounds(from: string, to: string) {
+    const copy = async (isFinal: boolean) => {
+      const sinceMs = Date.now();
+      await copyLocally(from, to, isFinal);
+      if (!isFinal) await markRecentFilesStale(to, sinceMs);
+    };
+    return { from, to: () => to, copy };
+  }
+
+  it('has every byte of files that are edited meanwhile', (test) =>
+    checkEditedFiles(rounds(makeFolder(test), makeFolder(test))));
+
+  it('updates a file that does not fit twice', { skip: reasonToSkip() }, (test) =>
+    checkLargeFile(rounds(makeFolder(test), makeSmallDisk(test))),
+  );
 });

@@ -1,10 +1,13 @@
 import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
+import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import type { Server } from '../../../cli/commands/cluster/servers.ts';
 import { copyAtRest, copyWhileRunning, differences } from '../../../cli/migrate/transfer.ts';
+import { reasonToSkip } from '../../agent/images/store/workspace.ts';
 import { makeFolder } from '../../harness/folder.ts';
+import { checkEditedFiles, checkLargeFile, makeSmallDisk } from '../../samples/edited-files.ts';
 
 const ODD_NAME = "it's [a] *$HOME";
 const server = {
@@ -27,6 +30,16 @@ for (const isSameServer of [true, false]) {
         source: join(cwd, ODD_NAME),
         target: join(cwd, 'copy'),
       },
+    };
+  }
+
+  function rounds(folder: string) {
+    const route = { ...prepare('mkdir "$0"').route, target: join(folder, 'copy') };
+    mkdirSync(route.target);
+    return {
+      from: route.source,
+      to: () => route.target,
+      copy: (isFinal: boolean) => (isFinal ? copyAtRest(route) : copyWhileRunning(route)),
     };
   }
 
@@ -56,10 +69,17 @@ for (const isSameServer of [true, false]) {
       assert.equal(sh('cat copy/*/f; stat -c %z copy/d/f; ls -d copy*'), `b\na\nx\nd\n${untouched}copy\n`);
     });
 
+    it('has every byte of files that are edited meanwhile', (test) =>
+      checkEditedFiles(rounds(makeFolder(test))));
+
+    it('updates a file that does not fit twice', { skip: reasonToSkip() }, (test) =>
+      checkLargeFile(rounds(makeSmallDisk(test))),
+    );
+
     it('can be a single file', async () => {
-      const { sh, route } = prepare('echo key >"$0"; chmod 600 "$0"; touch copy', true);
+      const { sh, route } = prepare('printf "key\\0" >"$0"; chmod 600 "$0"; echo older >copy', true);
       await copyAtRest(route);
-      assert.equal(sh('stat -c %a copy; cat copy'), '600\nkey\n');
+      assert.equal(sh('stat -c %a copy; cat copy'), '600\nkey\0');
     });
 
     it('fails and keeps the earlier copy if the source is gone', async () => {
