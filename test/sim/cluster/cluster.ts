@@ -28,8 +28,8 @@ export class SimulationFailure extends Error {}
 /** Enough time to elect a leader, connect all agents, and start every service after the faults. */
 export const LIVENESS_MS = 180_000;
 const LIVENESS_CHECK_MS = 500;
-/** Several times the usual number. */
-const MAX_STEPS_PER_MS = 5;
+/** Ten nodes with several updates and jobs at a time need up to 9. */
+const MAX_STEPS_PER_MS = 10;
 const START_LIMIT_MS = 60_000;
 /** The usual duration of a sync. A few take much longer. */
 const SYNC_MS = 2;

@@ -10,7 +10,7 @@ import { stateFromObjects, viewOfState } from '../../../../manager/store/core/me
 import type { NodeVerdict } from '../../../../proto/messages.ts';
 import { leader, presentManagers, start } from '../../cluster/cluster.ts';
 import { type ManagerMachine, stopManager } from '../../cluster/manager.ts';
-import { nodeOf } from '../../cluster/objects.ts';
+import { describeNode, nodeOf } from '../../cluster/objects.ts';
 import { members, type World } from '../../cluster/world.ts';
 import type { NodeMachine } from '../../node/machine.ts';
 import { killDaemon, startDaemon } from '../../node/node.ts';
@@ -42,7 +42,7 @@ export async function verdictsOf(world: World): Promise<readonly NodeVerdict[]> 
     if (!voters.includes(raftId)) continue;
     const reachability = running === undefined ? 'unreachable' : 'reachable';
     const leads = running?.leading !== undefined;
-    const node = nodes.get(id) ?? nodeOf(id, 0);
+    const node = nodes.get(id) ?? { ...nodeOf(id, 0), description: describeNode(id) };
     nodes.set(id, {
       ...node,
       manager: { raftId, address: name, raftAddress: name, leader: leads, reachability },
