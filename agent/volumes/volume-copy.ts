@@ -1,14 +1,26 @@
 import { type ChildProcess, spawn } from 'node:child_process';
+import { rm } from 'node:fs/promises';
 import { request } from 'node:https';
 import type { Duplex, Readable, Writable } from 'node:stream';
 import type { PeerCertificate } from 'node:tls';
-import { FIND_LARGE_FILE, rsyncPasses } from '../../lib/backups/rsync-passes.ts';
+import {
+  LIST_FILES,
+  MARK_CHANGED_FILES,
+  MARK_STALE,
+  PREPARE_LARGE_FILES,
+  rsyncPasses,
+} from '../../lib/backups/rsync-rounds.ts';
 import { ensureError, SkepError } from '../../lib/errors.ts';
 import { isInstalled, runProgram, runUntilExit } from '../../platform/run-program.ts';
 import type { TransferTls } from '../images/transfer/transfer-server.ts';
 
-/** `everything` sends a tar into an empty folder, which is fastest for many small files. `changes` uses rsync. */
-export type CopyKind = 'everything' | 'changes';
+/**
+ * What a node can ask for, and the program that sends it. A tar into an empty folder is fastest for many small files.
+ * The list tells which files have changed.
+ */
+const SENDERS = { everything: 'tar', changes: 'rsync', list: 'find' } as const;
+
+export type CopyKind = keyof typeof SENDERS;
 
 /** A connection without traffic for this long is closed. The limit is high, because comparing files can be slow. */
 const IDLE_TIMEOUT_MS = 10 * 60_000;
@@ -84,6 +96,8 @@ export async function sendVolume(folder: string, kind: CopyKind, socket: Duplex)
     if (kind === 'everything') {
       const args = ['--create', '--file=-', TAR_RECORDS, ...TAR_OPTIONS, '--sparse', '--one-file-system'];
       child = spawn('tar', [...args, '--directory', folder, '.'], { stdio: ['ignore', 'pipe', 'pipe'] });
+    } else if (kind === 'list') {
+      child = spawn('sh', ['-ec', LIST_FILES, folder], { stdio: ['ignore', 'pipe', 'pipe'] });
     } else {
       const settings = [
         'use chroot = yes',
@@ -100,7 +114,7 @@ export async function sendVolume(folder: string, kind: CopyKind, socket: Duplex)
       if (child.stdin !== null) socket.pipe(child.stdin);
     }
     child.stdout?.pipe(socket);
-    await endOf(child, kind === 'everything' ? 'tar' : 'rsync');
+    await endOf(child, SENDERS[kind]);
   } finally {
     socket.end();
   }
@@ -164,8 +178,6 @@ export interface VolumeCopy {
   /** The path on the other node, without the kind. */
   readonly path: string;
   readonly folder: string;
-  /** Set if nothing writes to the volume any more. */
-  readonly isFinal: boolean;
   readonly signal: AbortSignal;
   /** Gets the number of received bytes from time to time. */
   readonly onBytes: (count: number) => void;
@@ -179,8 +191,7 @@ async function receive(
   output?: Readable,
 ) {
   const { source, path, signal, onBytes } = copy;
-  const program = kind === 'everything' ? 'tar' : 'rsync';
-  const ended = endOf(child, program);
+  const ended = endOf(child, SENDERS[kind]);
   // A program that did not start has no process ID. Its error must be handled before anything else is awaited.
   if (child.pid === undefined) return ended;
   // The processes that rsync has started only end with their connection, and a socket that is destroyed ends no pipe.
@@ -220,17 +231,17 @@ export async function copyEverything(copy: VolumeCopy): Promise<void> {
   if (end.code !== 0) throw failure(end, 'tar');
 }
 
-async function passesInto(folder: string, isFinal: boolean) {
-  const found = await runProgram('sh', ['-c', FIND_LARGE_FILE, folder], { timeoutMs: SYNC_TIMEOUT_MS });
-  return rsyncPasses(found, isFinal);
+async function passesInto(folder: string) {
+  return rsyncPasses(
+    await runProgram('sh', ['-ec', PREPARE_LARGE_FILES, folder], { timeoutMs: SYNC_TIMEOUT_MS }),
+  );
 }
 
 /** Copies what differs, and returns a line of rsync for each difference. With `isDryRun`, nothing is copied. */
 export async function copyChanges(copy: VolumeCopy, isDryRun = false): Promise<readonly string[]> {
   if (isDryRun) return runRsync(copy, ['--dry-run']);
   const lines: string[] = [];
-  for (const options of await passesInto(copy.folder, copy.isFinal))
-    lines.push(...(await runRsync(copy, options)));
+  for (const options of await passesInto(copy.folder)) lines.push(...(await runRsync(copy, options)));
   return lines;
 }
 
@@ -251,19 +262,39 @@ async function runRsync(copy: VolumeCopy, options: readonly string[]): Promise<r
   return listed.split('\n').filter((line) => line !== '');
 }
 
+/** Marks the copied files whose source is not as it was at the last call, so that the next round copies them again. */
+export async function markChangedFiles(copy: VolumeCopy): Promise<void> {
+  const child = spawn('sh', ['-ec', MARK_CHANGED_FILES, copy.folder, listOf(copy.folder)], {
+    stdio: ['pipe', 'ignore', 'pipe'],
+  });
+  const end = await receive(copy, 'list', child, child.stdin);
+  if (end.code !== 0) throw failure(end, 'sh');
+}
+
+function listOf(folder: string): string {
+  return `${folder}.copied`;
+}
+
+/** Removes what {@link markChangedFiles} has stored beside a folder. */
+export async function forgetCopiedFiles(folder: string): Promise<void> {
+  await rm(listOf(folder), { force: true });
+}
+
 /**
  * Marks copied files that changed at or after `sinceMs`, so that the next comparison copies them again: they may have
  * changed after they were read, without a new modification time.
  */
 export async function markRecentFilesStale(folder: string, sinceMs: number): Promise<void> {
   const since = `@${Math.floor(sinceMs / 1_000) - 1}`;
-  const args = [folder, '-type', 'f', '-newermt', since, '-exec', 'touch', '--date=@0', '{}', '+'];
+  const args = [folder, '-type', 'f', '-newermt', since, '-exec', ...MARK_STALE, '{}', '+'];
   await runProgram('find', args, { timeoutMs: SYNC_TIMEOUT_MS });
 }
 
 /** Makes a folder of this node equal to another one. It waits for a copy that a killed daemon has left running. */
-export async function copyLocally(from: string, to: string, isFinal: boolean): Promise<void> {
-  for (const options of await passesInto(to, isFinal)) {
+export async function copyLocally(from: string, to: string): Promise<void> {
+  const mark = 'sh -ec "$0" "$1" | sh -ec "$2" "$3" "$4"';
+  await runProgram('flock', [to, 'sh', '-c', mark, LIST_FILES, from, MARK_CHANGED_FILES, to, listOf(to)], {});
+  for (const options of await passesInto(to)) {
     const end = await runUntilExit('flock', [
       to,
       'rsync',

@@ -23,6 +23,8 @@ import { hasStorage, isBeingReceived } from './core/volume-record.ts';
 import {
   copyChanges,
   copyEverything,
+  forgetCopiedFiles,
+  markChangedFiles,
   markRecentFilesStale,
   requireCopyPrograms,
   sendVolume,
@@ -54,6 +56,8 @@ const PROGRAMS = {
   copyChanges,
   copyEverything,
   diskSpaceOf,
+  forgetCopiedFiles,
+  markChangedFiles,
   markRecentFilesStale,
   requireCopyPrograms,
   sendVolume,
@@ -197,7 +201,14 @@ export function createVolumeMoves(options: VolumeMovesOptions): VolumeMoves {
       const usedBytes = exclusive ? 0 : await volumes.usedBytes(name);
       offers.set(pathOf(name, moveId), { folder: mountpoint, toNodeId });
       const { backups } = volumes.inspect(name);
-      yield { usedBytes, sinceMs, labels, createdAtMs, ...(backups && { stampsMs: backups.stampsMs }) };
+      yield {
+        usedBytes,
+        sinceMs,
+        labels,
+        createdAtMs,
+        listsFiles: true,
+        ...(backups && { stampsMs: backups.stampsMs }),
+      };
       await untilAborted(signal);
     } finally {
       offers.delete(pathOf(name, moveId));
@@ -212,12 +223,13 @@ export function createVolumeMoves(options: VolumeMovesOptions): VolumeMoves {
     parts: Pick<VolumeCopy, 'signal' | 'onBytes'>,
   ) {
     const { name, moveId, fromNodeId: nodeId, fromAddress: address, final } = request;
-    const { sinceMs = 0, usedBytes = 0, stampsMs = {} } = request.offer ?? {};
+    const { sinceMs = 0, usedBytes = 0, stampsMs = {}, listsFiles = false } = request.offer ?? {};
     const tls = identity();
     const source = { nodeId, address, clusterId: tls.clusterId, tls };
     const path = pathOf(name, moveId);
-    const volumeCopy: VolumeCopy = { source, path, folder, isFinal: final, ...parts };
+    const volumeCopy: VolumeCopy = { source, path, folder, ...parts };
     const wasComplete = completeRounds.delete(path);
+    if (listsFiles) await programs.markChangedFiles(volumeCopy);
     if (!final && (await volumes.isEmpty(name))) {
       requireSpace(name, usedBytes, (await programs.diskSpaceOf(folder)).freeBytes);
       await programs.copyEverything(volumeCopy);
@@ -236,6 +248,7 @@ export function createVolumeMoves(options: VolumeMovesOptions): VolumeMoves {
     if (difference !== undefined) {
       throw new SkepError('DATA_LOSS', `the copy of volume ${name} differs from the original: ${difference}`);
     }
+    await programs.forgetCopiedFiles(folder);
     await programs.syncVolume(folder);
     if (Object.keys(stampsMs).length > 0)
       await volumes.noteBackups(name, (notes) => ({ ...notes, stampsMs }));
@@ -296,7 +309,11 @@ export function createVolumeMoves(options: VolumeMovesOptions): VolumeMoves {
         throw new SkepError('NOT_FOUND', `no volume is offered to node ${nodeId} under this path`);
       }
       socket.write('HTTP/1.1 101 Switching Protocols\r\nconnection: Upgrade\r\nupgrade: skep-volume\r\n\r\n');
-      await programs.sendVolume(found.folder, kind === 'everything' ? 'everything' : 'changes', socket);
+      await programs.sendVolume(
+        found.folder,
+        kind === 'everything' || kind === 'list' ? kind : 'changes',
+        socket,
+      );
     },
   };
 }

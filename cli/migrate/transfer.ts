@@ -1,7 +1,13 @@
 // rsync between two servers. Its bytes pass through this machine, so the servers need no access to each other.
 
 import { once } from 'node:events';
-import { FIND_LARGE_FILE, OVERWRITE, rsyncPasses } from '../../lib/backups/rsync-passes.ts';
+import {
+  LIST_FILES,
+  MARK_CHANGED_FILES,
+  MARK_STALE,
+  PREPARE_LARGE_FILES,
+  rsyncPasses,
+} from '../../lib/backups/rsync-rounds.ts';
 import { SkepError } from '../../lib/errors.ts';
 import type { Server } from '../commands/cluster/servers.ts';
 import { FLOCK, type Program, pipe, run, SYNC, sh, start } from './shell.ts';
@@ -11,8 +17,6 @@ const EXACT = [
   // Times are compared with their nanoseconds.
   '--modify-window=-1',
 ];
-/** Reproducible builds give their files the dates 0 and 1. */
-const MARK_STALE = ['touch', '--no-create', '--date=@12345'];
 const SILENCE_TIMEOUT_S = 600;
 /** Prints the command for the other side as one line, and then connects rsync to the streams of the session. */
 const REMOTE_SHELL = `sh -c 'shift; echo "$*" >&4; exec 5<&0 2>&- 9<&-; cat <&5 >&4 & exec cat <&3 4>&-' sh`;
@@ -85,32 +89,22 @@ async function rsync(route: Route, options: readonly string[], last: string): Pr
 
 const listOf = ({ target }: Route) => `${target}.skep-files`;
 
-/**
- * rsync trusts the size and date of a file, which programs can set. So this gives another date to each copied file,
- * unless its source has the inode and the time of change that it had before the last copy. The list of these leaves
- * out files of the last seconds, which may change again within one tick of the clock.
- */
 async function markChangedFiles(route: Route): Promise<void> {
   const { from, to, source, target, isFile, isSameServer } = route;
   const purpose = `compare ${source}`;
   if (isFile) return void (await run(to, purpose, sh`${FLOCK} ${target} ${MARK_STALE} ${target}`));
-  const list = sh`{ find -H ${source} -type f ! -newerct '2 seconds ago' -printf '%D:%i:%C@ %P\0' || true; }`;
-  const mark = sh`{ exec 9<${target}; ${FLOCK} 9; cd ${target}; old=${listOf(route)}; umask 077
-touch "$old"; sort -z >"$old.new"
-comm -z12 "$old" "$old.new" | cut -zd ' ' -f 2- | sort -z >"$old.same"
-find . -type f -printf '%P\0' | sort -z -o "$old.all"
-comm -z23 "$old.all" "$old.same" | sed -z 's|^|./|' | xargs -0r ${MARK_STALE}
-${SYNC} --file-system .; mv "$old.new" "$old"; rm "$old.same" "$old.all"; }`;
+  const list = sh`sh -ec ${LIST_FILES} ${source}`;
+  const mark = sh`{ exec 9<${target}; ${FLOCK} 9; sh -ec ${MARK_CHANGED_FILES} ${target} ${listOf(route)}; }`;
   if (isSameServer) await run(to, purpose, `${list} | ${mark}`);
   else await pipe(start(from, purpose, list), start(to, purpose, mark));
 }
 
-async function copyChanges(route: Route, isAtRest: boolean, last: string): Promise<void> {
+async function copyChanges(route: Route, last: string): Promise<void> {
   const { to, target, isFile } = route;
-  // A single file keeps its inode, which has the lock.
-  if (isFile) return void (await rsync(route, [...EXACT, ...OVERWRITE], last));
-  const found = await run(to, `examine ${target}`, sh`sh -c ${FIND_LARGE_FILE} ${target}`);
-  for (const options of rsyncPasses(found, isAtRest)) await rsync(route, [...EXACT, ...options], last);
+  // A single file keeps its inode, which has the lock. With these options, rsync empties it first.
+  if (isFile) return void (await rsync(route, [...EXACT, '--sparse', '--inplace', '--whole-file'], last));
+  const prepared = await run(to, `examine ${target}`, sh`sh -ec ${PREPARE_LARGE_FILES} ${target}`);
+  for (const options of rsyncPasses(prepared)) await rsync(route, [...EXACT, ...options], last);
 }
 
 /** Copies files that are being written. After a sync, the next write to mapped memory changes the time of its file. */
@@ -118,20 +112,12 @@ export async function copyWhileRunning(route: Route): Promise<void> {
   const { from, source, target } = route;
   await markChangedFiles(route);
   await run(from, `read ${source}`, sh`${SYNC} --file-system ${source}`);
-  await copyChanges(
-    route,
-    false,
-    sh`${SYNC} --file-system ${target}; [ $code = 0 ] || [ $code = ${VANISHED} ]`,
-  );
+  await copyChanges(route, sh`${SYNC} --file-system ${target}; [ $code = 0 ] || [ $code = ${VANISHED} ]`);
 }
 
 export async function copyAtRest(route: Route): Promise<void> {
   await markChangedFiles(route);
-  await copyChanges(
-    route,
-    true,
-    sh`rm -f ${listOf(route)}; ${SYNC} --file-system ${route.target}; exit $code`,
-  );
+  await copyChanges(route, sh`rm -f ${listOf(route)}; ${SYNC} --file-system ${route.target}; exit $code`);
 }
 
 /** Returns the names of files that differ, or of the last thousands. `content` ignores times and additional files. */

@@ -43,7 +43,7 @@ export interface CopyRounds {
 
 function assertEqualFiles({ from, to }: CopyRounds): void {
   const list = (cwd: string) =>
-    execFileSync('sh', ['-c', 'ls -A; md5sum *'], { cwd, encoding: 'utf8' }).split('\n');
+    execFileSync('sh', ['-c', "stat -c '%n %h' * ; ls -A; md5sum *"], { cwd, encoding: 'utf8' }).split('\n');
   assert.deepEqual(list(to()), list(from));
 }
 
@@ -59,6 +59,19 @@ export async function checkEditedFiles(rounds: CopyRounds): Promise<void> {
   assertEqualFiles(rounds);
 }
 
+/** Changes files in ways that leave their sizes and dates as they are. */
+export async function checkFixedDates(rounds: CopyRounds): Promise<void> {
+  const sh = (script: string, cwd = rounds.from) =>
+    execFileSync('sh', ['-ec', script], { cwd, encoding: 'utf8' });
+  sh('for name in a b c d e; do echo $name >$name; done; ln d link; touch -d @1000 *; sleep 3');
+  await rounds.copy(false);
+  const untouched = sh('stat -c %z e', rounds.to());
+  sh('mv a t; mv b a; mv t b; echo x >c; touch -d @1000 c; cp -p d t; mv t link');
+  await rounds.copy(true);
+  assertEqualFiles(rounds);
+  assert.equal(sh('stat -c %z e', rounds.to()), untouched);
+}
+
 /** Returns a folder on a disk of 200 MiB. */
 export function makeSmallDisk(test: TestContext): string {
   let disk = '';
@@ -69,17 +82,19 @@ export function makeSmallDisk(test: TestContext): string {
   return disk;
 }
 
-/** The target is on a small disk, which has no room for a second copy of the largest file. */
+/** The target is on a small disk, which has no room for a second copy of the largest file, or for the holes. */
 export async function checkLargeFile(rounds: CopyRounds): Promise<void> {
-  const [large, small, link] = ['large', 'small', 'link'].map((name) => join(rounds.from, name));
-  assert.ok(large && small && link);
-  writeFileSync(large, Buffer.alloc(110 * MIB, 1));
-  writeFileSync(small, 'old');
-  linkSync(small, link);
+  const sh = (script: string, cwd = rounds.from) =>
+    execFileSync('sh', ['-ec', script], { cwd, encoding: 'utf8' });
+  writeFileSync(join(rounds.from, 'large'), Buffer.alloc(110 * MIB, 1));
+  sh(
+    'ln large first; ln large second; echo old >small; ln small link; echo old >holes; truncate -s 150M holes',
+  );
   await rounds.copy(false);
-  overwrite(large, (bytes) => bytes.fill(0, 109 * MIB));
-  rmSync(small);
-  writeFileSync(small, 'new');
+  const inode = sh('stat -c %i large', rounds.to());
+  overwrite(join(rounds.from, 'large'), (bytes) => bytes.fill(0, 109 * MIB));
+  sh('rm small; echo new >small; echo new >>holes');
   await rounds.copy(true);
   assertEqualFiles(rounds);
+  assert.equal(sh('stat -c %i large', rounds.to()), inode);
 }

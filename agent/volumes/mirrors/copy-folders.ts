@@ -3,7 +3,7 @@ import { dirname, join } from 'node:path';
 import type { MirrorPlan } from '../../../lib/domain/objects.ts';
 import { nullIfMissing, syncFolder } from '../../../platform/files.ts';
 import { runProgram } from '../../../platform/run-program.ts';
-import { copyLocally, markRecentFilesStale, syncVolume } from '../volume-copy.ts';
+import { copyLocally, forgetCopiedFiles, markRecentFilesStale, syncVolume } from '../volume-copy.ts';
 import type { Copy } from './drbd.ts';
 
 /** The content of `copy.json`. */
@@ -50,14 +50,15 @@ async function rewrite(path: string, text: string): Promise<void> {
 }
 
 async function copyFiles(from: string, to: string, isFinal: boolean): Promise<void> {
-  if (isFinal) await copyLocally(from, to, isFinal);
+  if (isFinal) await copyLocally(from, to);
   else await markRecentFilesStale(to, 0);
   for (let round = 0; !isFinal && round < LIVE_ROUNDS; round++) {
     const sinceMs = Date.now();
     await syncVolume(from);
-    await copyLocally(from, to, isFinal);
+    await copyLocally(from, to);
     await markRecentFilesStale(to, sinceMs);
   }
+  if (isFinal) await forgetCopiedFiles(to);
   await syncVolume(to);
 }
 

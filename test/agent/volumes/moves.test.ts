@@ -8,7 +8,12 @@ import { describe, it, type TestContext } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
 import { makeFolder } from '../../harness/folder.ts';
 import { refusal } from '../../harness/refusal.ts';
-import { checkEditedFiles, checkLargeFile, makeSmallDisk } from '../../samples/edited-files.ts';
+import {
+  checkEditedFiles,
+  checkFixedDates,
+  checkLargeFile,
+  makeSmallDisk,
+} from '../../samples/edited-files.ts';
 import { reasonToSkip } from '../images/store/workspace.ts';
 import { startMovingNodes } from './moving-nodes.ts';
 import { user, wanted } from './volume-place.ts';
@@ -71,6 +76,9 @@ describe('copying a volume to another node', { skip: reasonToSkip() }, () => {
 
   it('has every byte of files that are edited meanwhile', async (test) =>
     checkEditedFiles(await openRounds(test)));
+
+  it('follows files that are rewritten or exchanged with fixed dates', async (test) =>
+    checkFixedDates(await openRounds(test)));
 
   it('updates a file that does not fit twice', async (test) =>
     checkLargeFile(await openRounds(test, join(makeSmallDisk(test), 'volumes'))));

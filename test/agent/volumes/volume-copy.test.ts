@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { symlinkSync, writeFileSync } from 'node:fs';
+import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { createServer as createTlsServer } from 'node:https';
 import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
@@ -15,7 +15,12 @@ import {
 import { createRootAuthority } from '../../../manager/ca/root-authority.ts';
 import { systemRandom } from '../../../platform/system-clock.ts';
 import { makeFolder } from '../../harness/folder.ts';
-import { checkEditedFiles, checkLargeFile, makeSmallDisk } from '../../samples/edited-files.ts';
+import {
+  checkEditedFiles,
+  checkFixedDates,
+  checkLargeFile,
+  makeSmallDisk,
+} from '../../samples/edited-files.ts';
 import { reasonToSkip } from '../images/store/workspace.ts';
 import { identityOf } from '../images/transfer/transfer-cluster.ts';
 
@@ -63,7 +68,6 @@ describe('a node without the programs that copy volumes', () => {
         source: { nodeId: 'h1', address, clusterId: 'cluster', tls },
         path: '/v1/volumes/data?move=1',
         folder: makeFolder(test),
-        isFinal: false,
         signal: new AbortController().signal,
         onBytes: () => undefined,
       });
@@ -90,7 +94,6 @@ it('an interrupted copy ends with all its processes', { timeout: 60_000 }, async
     source: { nodeId: 'h1', address, clusterId: 'cluster', tls },
     path: '/v1/volumes/data?move=1',
     folder: makeFolder(test),
-    isFinal: false,
     signal: end.signal,
     onBytes: () => undefined,
   });
@@ -98,10 +101,12 @@ it('an interrupted copy ends with all its processes', { timeout: 60_000 }, async
 });
 
 describe('a copy on one node', () => {
-  function rounds(from: string, to: string) {
+  function rounds(from: string, disk: string) {
+    const to = join(disk, 'copy');
+    mkdirSync(to);
     const copy = async (isFinal: boolean) => {
       const sinceMs = Date.now();
-      await copyLocally(from, to, isFinal);
+      await copyLocally(from, to);
       if (!isFinal) await markRecentFilesStale(to, sinceMs);
     };
     return { from, to: () => to, copy };
@@ -109,6 +114,9 @@ describe('a copy on one node', () => {
 
   it('has every byte of files that are edited meanwhile', (test) =>
     checkEditedFiles(rounds(makeFolder(test), makeFolder(test))));
+
+  it('follows files that are rewritten or exchanged with fixed dates', (test) =>
+    checkFixedDates(rounds(makeFolder(test), makeFolder(test))));
 
   it('updates a file that does not fit twice', { skip: reasonToSkip() }, (test) =>
     checkLargeFile(rounds(makeFolder(test), makeSmallDisk(test))),

@@ -75,6 +75,8 @@ export function copyPrograms(world: World, machine: NodeMachine, caller: Caller)
     },
     // Rows never change, so no comparison can miss one.
     markRecentFilesStale: async () => undefined,
+    markChangedFiles: async () => undefined,
+    forgetCopiedFiles: async () => undefined,
     requireCopyPrograms: async () => undefined,
     diskSpaceOf: async () => ({ freeBytes: DISK_BYTES, totalBytes: DISK_BYTES }),
   };
