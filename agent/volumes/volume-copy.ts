@@ -97,7 +97,7 @@ export async function sendVolume(folder: string, kind: CopyKind, socket: Duplex)
       const args = ['--create', '--file=-', TAR_RECORDS, ...TAR_OPTIONS, '--sparse', '--one-file-system'];
       child = spawn('tar', [...args, '--directory', folder, '.'], { stdio: ['ignore', 'pipe', 'pipe'] });
     } else if (kind === 'list') {
-      child = spawn('sh', ['-ec', LIST_FILES, folder], { stdio: ['ignore', 'pipe', 'pipe'] });
+      child = spawn('sh', ['-ec', LIST_FILES, folder, '-xdev'], { stdio: ['ignore', 'pipe', 'pipe'] });
     } else {
       const settings = [
         'use chroot = yes',
@@ -292,7 +292,7 @@ export async function markRecentFilesStale(folder: string, sinceMs: number): Pro
 
 /** Makes a folder of this node equal to another one. It waits for a copy that a killed daemon has left running. */
 export async function copyLocally(from: string, to: string): Promise<void> {
-  const mark = 'sh -ec "$0" "$1" | sh -ec "$2" "$3" "$4"';
+  const mark = 'sh -ec "$0" "$1" -xdev | sh -ec "$2" "$3" "$4"';
   await runProgram('flock', [to, 'sh', '-c', mark, LIST_FILES, from, MARK_CHANGED_FILES, to, listOf(to)], {});
   for (const options of await passesInto(to)) {
     const end = await runUntilExit('flock', [

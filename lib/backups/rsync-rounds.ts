@@ -5,15 +5,15 @@ export const MARK_STALE = ['touch', '--no-create', '--date=@12345'];
 
 /**
  * Lists the files of the source `$0` with their inodes and times of change. It leaves out those of the last seconds,
- * which may change again within one tick of the clock.
+ * which may change again within one tick of the clock. Further arguments are options of find.
  */
-export const LIST_FILES = `find -H "$0" -type f ! -newerct '2 seconds ago' -printf '%D:%i:%C@ %P\\0' || true`;
+export const LIST_FILES = `find -H "$0" "$@" -type f ! -newerct '2 seconds ago' -printf '%D:%i:%C@ %P\\0' || true`;
 
 /**
  * rsync trusts the size and date of a file, which programs can set. So this reads the output of LIST_FILES, and gives
  * another date to each file of the copy `$0` unless its source is as in the last list, which it keeps in `$1`.
  */
-export const MARK_CHANGED_FILES = `export LC_ALL=C; cd "$0"; old=$1; umask 077
+export const MARK_CHANGED_FILES = `export LC_ALL=C TMPDIR="\${1%/*}"; cd "$0"; old=$1; umask 077
 touch "$old"; sort -z >"$old.new"
 comm -z12 "$old" "$old.new" | cut -zd ' ' -f 2- | sort -z >"$old.same"
 find . -type f -printf '%P\\0' | sort -z -o "$old.all"
@@ -21,13 +21,13 @@ comm -z23 "$old.all" "$old.same" | sed -z 's|^|./|' | xargs -0r ${MARK_STALE.joi
 timeout --verbose 15m sync --file-system .; mv "$old.new" "$old"; rm "$old.same" "$old.all"`;
 
 /**
- * Prints half of the free bytes of the copy `$0`, but only if one of its files is larger. Each file then keeps only one
- * of its names, so that no write changes a former hard link. rsync links the others again.
+ * Prints half of the free bytes of the copy `$0`, but only if one of its files takes more. Each file then keeps only
+ * one of its names, so that no write changes a former hard link. rsync links the others again.
  */
 export const PREPARE_LARGE_FILES = `limit=$(($(stat -f -c '%a * %S' "$0") / 2))
 files() { find -H "$0" -ignore_readdir_race -xdev -type f "$@"; }
-large=$(files -size "+$limit"c -printf yes -quit)
-[ -z "$large" ] || { files -links +1 -delete; echo "$limit"; }`;
+blocks=$(files -size "+$limit"c -printf '%b\\n' | sort -n | tail -n 1)
+[ $((\${blocks:-0} * 512)) -le "$limit" ] || { files -links +1 -delete; echo "$limit"; }`;
 
 /** Returns the options for each run of rsync. `prepared` is the output of PREPARE_LARGE_FILES. */
 export function rsyncPasses(prepared: string): readonly (readonly string[])[] {

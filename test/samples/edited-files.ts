@@ -3,7 +3,15 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { appendFileSync, linkSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
+import {
+  appendFileSync,
+  linkSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import fc from 'fast-check';
@@ -80,6 +88,16 @@ export function makeSmallDisk(test: TestContext): string {
   disk = makeFolder(test);
   execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=200m', 'skep-test', disk]);
   return disk;
+}
+
+/** The target is on a small disk. */
+export async function checkRenamedSparseFile(rounds: CopyRounds): Promise<void> {
+  writeFileSync(join(rounds.from, 'holes'), 'start');
+  truncateSync(join(rounds.from, 'holes'), 210 * MIB);
+  await rounds.copy(false);
+  renameSync(join(rounds.from, 'holes'), join(rounds.from, 'renamed'));
+  await rounds.copy(true);
+  assertEqualFiles(rounds);
 }
 
 /** The target is on a small disk, which has no room for a second copy of the largest file, or for the holes. */

@@ -19,6 +19,7 @@ import {
   checkEditedFiles,
   checkFixedDates,
   checkLargeFile,
+  checkRenamedSparseFile,
   makeSmallDisk,
 } from '../../samples/edited-files.ts';
 import { reasonToSkip } from '../images/store/workspace.ts';
@@ -28,7 +29,8 @@ import { identityOf } from '../images/transfer/transfer-cluster.ts';
 function installOnly(test: TestContext, ...programs: readonly string[]): void {
   const folder = makeFolder(test);
   for (const program of programs) writeFileSync(join(folder, program), '', { mode: 0o755 });
-  for (const program of ['sh', 'stat', 'find']) symlinkSync(`/usr/bin/${program}`, join(folder, program));
+  for (const program of ['sh', 'stat', 'find', 'sort', 'tail'])
+    symlinkSync(`/usr/bin/${program}`, join(folder, program));
   const { PATH } = process.env;
   process.env.PATH = folder;
   test.after(() => {
@@ -117,6 +119,10 @@ describe('a copy on one node', () => {
 
   it('follows files that are rewritten or exchanged with fixed dates', (test) =>
     checkFixedDates(rounds(makeFolder(test), makeFolder(test))));
+
+  it('keeps the holes of a renamed file that is larger than the disk', { skip: reasonToSkip() }, (test) =>
+    checkRenamedSparseFile(rounds(makeFolder(test), makeSmallDisk(test))),
+  );
 
   it('updates a file that does not fit twice', { skip: reasonToSkip() }, (test) =>
     checkLargeFile(rounds(makeFolder(test), makeSmallDisk(test))),
