@@ -126,6 +126,27 @@ export function nameAside(name: string, why: 'moved' | 'former', clock: Clock): 
   return `${name.slice(0, 200)}_${why}_${timeStamp(clock.nowMs())}`;
 }
 
+async function requireMovable(
+  { volumes, nodeName, programs = PROGRAMS }: VolumeMovesOptions,
+  { name, exclusive }: OfferVolumeRequest,
+): Promise<void> {
+  if (hasStorage(volumes.inspect(name))) {
+    throw new SkepError('FAILED_PRECONDITION', `volume ${name} uses external storage and cannot be moved`, {
+      help: 'create it with the same options on the other node',
+    });
+  }
+  if (exclusive) return;
+  await programs.requireCopyPrograms(nodeName);
+  const [container] = volumes.standaloneUsers(name);
+  if (container !== undefined)
+    throw failedPrecondition(
+      `volume ${name} is in use by container ${container}, which cannot move with it; first remove that on ${nodeName}`,
+    );
+  const [outside] = await volumes.pathsOutside(name);
+  if (outside !== undefined)
+    throw failedPrecondition(`after a move, its service would lack the files in ${outside}: ${WHY_OUTSIDE}`);
+}
+
 /** Creates the target of a move. The advice is in the message, because only that is stored with a failed move. */
 function receiveFolder(
   { volumes, nodeName, clock }: VolumeMovesOptions,
@@ -173,22 +194,7 @@ export function createVolumeMoves(options: VolumeMovesOptions): VolumeMoves {
 
   async function* offer(request: OfferVolumeRequest, { signal }: Call): AsyncGenerator<OfferedVolume> {
     const { name, moveId, toNodeId, exclusive } = request;
-    if (hasStorage(volumes.inspect(name))) {
-      throw new SkepError('FAILED_PRECONDITION', `volume ${name} uses external storage and cannot be moved`, {
-        help: 'create it with the same options on the other node',
-      });
-    }
-    if (!exclusive) await programs.requireCopyPrograms(nodeName);
-    const [container] = exclusive ? [] : volumes.standaloneUsers(name);
-    if (container !== undefined)
-      throw failedPrecondition(
-        `volume ${name} is in use by container ${container}, which cannot move with it; first remove that on ${nodeName}`,
-      );
-    const [outside] = exclusive ? [] : await volumes.pathsOutside(name);
-    if (outside !== undefined)
-      throw failedPrecondition(
-        `after a move, its service would lack the files in ${outside}: ${WHY_OUTSIDE}`,
-      );
+    await requireMovable(options, request);
     const reason = 'is being moved to another node';
     const { volume, end } = await volumes.startReading(name, { identity: request.identity, reason });
     const { mountpoint, labels, createdAtMs } = volume;
