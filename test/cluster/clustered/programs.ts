@@ -58,7 +58,9 @@ export const PROGRAMS: readonly Program[] = [
     // A commit whose wait for the standby was cancelled only gives a warning.
     write: `test "$(${PRIMARY} -c "insert into written values ('$0')" 2>&1)" = 'INSERT 0 1'`,
     read: `${PSQL} -h /tmp -c 'select value from written'`,
+    // A new primary commits for some seconds before it names the standby that may take over.
     identify: `test "$(${PRIMARY} -c "select count(*) from pg_stat_replication where state = 'streaming'")" = 2
+      wget -qO- http://127.0.0.1:8008/cluster | grep -q sync_standby
       ${PSQL} -h /tmp -c 'select system_identifier from pg_control_system()'`,
   },
   {
