@@ -6,7 +6,7 @@ export PATRONI_SUPERUSER_PASSWORD="$password" PATRONI_REPLICATION_PASSWORD="$pas
 cat >/tmp/patroni.yml <<END
 scope: main
 name: $self
-restapi: { listen: "0.0.0.0:8008", connect_address: "$self:8008" }
+restapi: { listen: "0.0.0.0:8008" }
 etcd3: { hosts: "etcd-1:2379,etcd-2:2379,etcd-3:2379" }
 bootstrap:
   initdb: [data-checksums, encoding: UTF8]

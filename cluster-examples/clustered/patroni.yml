@@ -3,6 +3,9 @@ services:
   patroni:
     image: localhost/patroni:1
     hostname: patroni-{{.Task.Slot}}
+    environment:
+      # Patroni caches the address of a name for 10 minutes, so each task needs its own name.
+      PATRONI_RESTAPI_CONNECT_ADDRESS: "{{.Task.ID}}:8008"
     user: member
     init: true
     command: [sh, /start.sh]
