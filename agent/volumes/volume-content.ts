@@ -280,9 +280,10 @@ export function volumeContent(table: VolumeTable) {
       serially(name, () => setAside(table, name, newName, identity)),
     /** Frees the name of an unused volume. One with files of its own gets `newName`. */
     makeWay: (name: string, newName: string) => serially(name, () => makeWay(table, name, newName)),
-    /** Notices at once that the data has come or gone. */
-    lookAgain: (name: string, backups: BackupNotes) =>
+    /** Notices at once that the data of a copy has come or gone, unless the volume no longer leads into it. */
+    lookAgain: (name: string, mirrorCopyId: string, backups: BackupNotes) =>
       serially(name, async () => {
+        if (table.records.get(name)?.mirrorCopyId !== mirrorCopyId) return;
         const { seen: _, ...record } = find(table, name);
         await note(table, { ...record, backups });
         await recheck(table, name);

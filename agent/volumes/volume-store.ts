@@ -70,8 +70,11 @@ export interface VolumeStore extends VolumeContent {
   isEmpty(name: string): Promise<boolean>;
   /** Returns the disk usage of the content; 0 for an unknown name. */
   usedBytes(name: string): Promise<number>;
-  /** Throws FAILED_PRECONDITION, which lists the users, if the volume is in use. `force` accepts an unknown name. */
-  remove(name: string, options: { readonly force: boolean }): Promise<void>;
+  /**
+   * Throws FAILED_PRECONDITION, which lists the users, if the volume is in use. `force` accepts an unknown name. With
+   * `mirrorCopyId`, it does nothing unless the volume still leads into that copy.
+   */
+  remove(name: string, options: { readonly force: boolean; readonly mirrorCopyId?: string }): Promise<void>;
   /** Removes unused volumes for which `matches` returns true: only anonymous ones, or all with `all`. */
   prune(options: Prune): Promise<PrunedVolumes>;
   /** Reports whether nothing on this node keeps a prune from removing the volume. */
@@ -293,8 +296,9 @@ function methods(context: StoreContext): VolumeStore {
     isPrunable: (volume) => isPrunable(context, volume),
     isEmpty: context.disk.isEmpty,
     usedBytes: async (name) => (context.records.has(name) ? context.disk.usedBytes(name) : 0),
-    remove: (name, { force }) =>
+    remove: (name, { force, mirrorCopyId }) =>
       runSerially(context, name, async () => {
+        if (mirrorCopyId !== undefined && context.records.get(name)?.mirrorCopyId !== mirrorCopyId) return;
         if (force && !context.records.has(name)) return;
         find(context, name);
         await recheck(context, name);

@@ -76,7 +76,8 @@ async function noteMount({ volumes, copy, clock, order }: Work): Promise<void> {
   const nowMs = clock.nowMs();
   // A current copy is as new as all backups, also those that the other node has made.
   const notes = { stampsMs: order.plan.isAdopted ? {} : { mirror: nowMs }, acceptedAtMs: nowMs };
-  for (const { name } of linksOf(volumes, copy.record.id)) await volumes.lookAgain(name, notes);
+  const { id } = copy.record;
+  for (const { name } of linksOf(volumes, id)) await volumes.lookAgain(name, id, notes);
 }
 
 async function evict(work: Work): Promise<void> {
@@ -95,7 +96,7 @@ async function evict(work: Work): Promise<void> {
 
 async function deleteCopy({ drbd, volumes, folders, copy }: Work): Promise<void> {
   const { id } = copy.record;
-  for (const { name } of linksOf(volumes, id)) await volumes.remove(name, { force: true });
+  for (const { name } of linksOf(volumes, id)) await volumes.remove(name, { force: true, mirrorCopyId: id });
   await drbd.evict(copy.record, []);
   // A full disk must not keep the files that fill it.
   await save(folders, copy, { fileBytes: 0 }).catch(() => undefined);
@@ -116,7 +117,7 @@ async function exportCopy(work: Work): Promise<void> {
     exported &&
     linksOf(volumes, id).some(({ name }) => name === plan.volume)
   ) {
-    await volumes.remove(plan.volume, { force: true });
+    await volumes.remove(plan.volume, { force: true, mirrorCopyId: id });
     await volumes.rename(exported.name, plan.volume);
     await volumes.identify(plan.volume);
   }
