@@ -164,11 +164,14 @@ function reportOf(
 
 function factsOf({ volumes, clock }: Tending, { record, mounted }: Tended, sight: CopySight): CopyFacts {
   const links = linksOf(volumes, record.id);
+  const named = volumes.list().find(({ name }) => name === record.plan.volume);
+  const linkedId = named?.identity === record.plan.id ? named?.mirrorCopyId : undefined;
   return {
     ...sight,
     fileBytes: record.fileBytes,
     isUnverified: record.mark === 'unverified',
     isLinked: links.some(({ name }) => name === record.plan.volume),
+    isLinkedElsewhere: linkedId !== undefined && linkedId !== record.id,
     isInUse: links.some(({ users }) => users.length > 0),
     isStageDone: record.doneStageId === record.plan.stageId,
     grownBytes: mounted.grownBytes ?? 0,

@@ -19,6 +19,8 @@ export interface CopyFacts extends CopySight {
   readonly fileBytes: number;
   /** The node's volume with this name leads into the copy. */
   readonly isLinked: boolean;
+  /** It leads into a mounted copy of the same mirror, which the managers cannot tell from this one. */
+  readonly isLinkedElsewhere: boolean;
   /** The copy was not closed in order, and may lack blocks of which DRBD knows nothing. */
   readonly isUnverified: boolean;
   readonly isInUse: boolean;
@@ -129,8 +131,14 @@ function stepOfUnknown({ device, isInUse }: CopyFacts): DeviceStep | undefined {
   return device.disk === 'inconsistent' ? 'delete' : 'export';
 }
 
+/** These wait for the link. Otherwise, the managers would start tasks, and those would get the other copy. */
+const STEPS_INTO_USE: readonly (DeviceStep | undefined)[] = ['attach', 'promote', 'promote-alone'];
+
 export function nextDeviceStep(order: MirrorOrder, facts: CopyFacts): DeviceStep | undefined {
-  if (order.action === 'follow') return stepOfPlan(order, facts);
+  if (order.action === 'follow') {
+    const step = stepOfPlan(order, facts);
+    return facts.isLinkedElsewhere && STEPS_INTO_USE.includes(step) ? undefined : step;
+  }
   if (order.action === 'wait') return undefined;
   if (facts.fileBytes === 0) return 'delete';
   if (order.action === 'export') return stepOfUnknown(facts);

@@ -1,0 +1,98 @@
+// A node that returns after an adoption exports its old copy while it creates a new one.
+
+import assert from 'node:assert/strict';
+import { mkdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { it, type TestContext } from 'node:test';
+import { setTimeout } from 'node:timers/promises';
+import { copyFolders } from '../../../../agent/volumes/mirrors/copy-folders.ts';
+import { STEPS } from '../../../../agent/volumes/mirrors/copy-work.ts';
+import { startMirrors } from '../../../../agent/volumes/mirrors/mirrors.ts';
+import { createVolumeStore } from '../../../../agent/volumes/volume-store.ts';
+import { systemClock } from '../../../../platform/system-clock.ts';
+import type { HeldCopy } from '../../../../proto/messages.ts';
+import { makeFolder } from '../../../harness/folder.ts';
+import { modelDrbd } from '../../../sim/drbd/commands.ts';
+import { createKernel } from '../../../sim/drbd/kernel.ts';
+
+const PLAN = { id: 'mirror', volume: 'data', generation: 1, phase: 'alone', stage: 'active', stageId: 'a' };
+const DETAILS = { labels: {}, sizeBytes: 1 };
+
+/** Returns a node whose volume leads into the files of the copy `old`. */
+async function createNode(test: TestContext) {
+  const folder = makeFolder(test);
+  const log = () => undefined;
+  const volumes = await createVolumeStore({ folder, copyBinaryPath: '', nowMs: Date.now, log });
+  const folders = {
+    ...copyFolders(join(folder, '.mirrors')),
+    makeFromFile: (_id: string, temporary: string) => mkdir(join(temporary, 'data')),
+  };
+  const kernel = createKernel('a', () => false);
+  const drbd = modelDrbd({
+    kernel,
+    newContent: () => ({ rows: new Set() }),
+    kill: () => undefined,
+    work: async () => undefined,
+  });
+  const tools = { drbd, folders, volumes, clock: systemClock, log };
+  const take = (step: keyof typeof STEPS, id: string, store = volumes) =>
+    STEPS[step]({
+      ...{ ...tools, volumes: store },
+      copy: { record: { id, plan: PLAN }, saving: Promise.resolve() },
+      order: { copyId: id, plan: PLAN, details: DETAILS },
+    } as never);
+  await mkdir(join(folder, '.mirrors/old/mount/data/base'), { recursive: true });
+  await take('link', 'old');
+  return { ...tools, kernel, take };
+}
+
+for (const call of ['lookAgain', 'remove'] as const) {
+  it(`exports an old copy whose link the new one replaces right before ${call}`, async (test) => {
+    const { volumes, folders, take } = await createNode(test);
+    const afterLink = async (...args: never[]) => {
+      const linking = take('link', 'new');
+      if (call === 'remove') await linking;
+      await Promise.all([linking, Reflect.apply(volumes[call], volumes, args)]);
+    };
+
+    await take('export', 'old', { ...volumes, [call]: afterLink });
+
+    assert.equal(volumes.inspect('data').mirrorCopyId, 'new');
+    assert.match(volumes.list().find(({ identity }) => identity === 'old')?.name ?? '', /^data_former_/);
+    assert.deepEqual(await folders.ids(), []);
+  });
+}
+
+for (const role of ['secondary', 'primary'] as const) {
+  it(`starts no new ${role} while a container keeps the volume on the old copy`, async (test) => {
+    const node = await createNode(test);
+    const { volumes, kernel, drbd, folders } = node;
+    const plan = { ...PLAN, primary: { id: role === 'primary' ? 'new' : 'other' } };
+    const record = { id: 'new', minor: 1, fileBytes: 1, plan };
+    await drbd.create(record, 1);
+    await folders.save(record as never);
+    if (role === 'primary') {
+      await drbd.attach(record);
+      Object.assign(kernel.devices.get('new') ?? assert.fail(), { disk: 'up-to-date' });
+    }
+    volumes.adopt({ taskId: 'local', name: 'shell' }, [{ name: 'data' }] as never);
+    const mirrors = startMirrors(node);
+    test.after(mirrors.close);
+    let held: HeldCopy | undefined;
+    const syncMirrors = async ({ copies }: { readonly copies: readonly HeldCopy[] }) => {
+      [held] = copies;
+      return { orders: [{ copyId: 'new', action: 'follow', plan, details: DETAILS }] };
+    };
+    mirrors.open({ sessionId: '', calls: { syncMirrors } } as never);
+    const until = async (isDone: () => boolean) => {
+      while (!isDone()) await setTimeout(10, undefined, { signal: test.signal });
+    };
+
+    await until(() => held?.report?.problem !== undefined);
+    assert.match(held?.report?.problem ?? '', /volume is in use - \[shell\]/);
+    assert.notEqual(kernel.devices.get('new')?.role, role);
+
+    volumes.release('local');
+    await until(() => held?.report?.device?.role === role && volumes.inspect('data').mirrorCopyId === 'new');
+  });
+}
