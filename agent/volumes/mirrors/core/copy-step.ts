@@ -132,7 +132,7 @@ function stepOfUnknown({ device, isInUse }: CopyFacts): DeviceStep | undefined {
 }
 
 /** These wait for the link. Otherwise, the managers would start tasks, and those would get the other copy. */
-const STEPS_INTO_USE: readonly (DeviceStep | undefined)[] = ['attach', 'promote', 'promote-alone'];
+const STEPS_INTO_USE: readonly (DeviceStep | undefined)[] = ['create', 'promote', 'promote-alone'];
 
 export function nextDeviceStep(order: MirrorOrder, facts: CopyFacts): DeviceStep | undefined {
   if (order.action === 'follow') {
@@ -175,8 +175,9 @@ export function dueFilesSteps(
 ): readonly FilesStep[] {
   const isWritable = facts.device?.role === 'primary' && !facts.device.isFrozen;
   if (action === 'export') return isWritable && !facts.isInUse ? ['demote'] : [];
-  if (details === undefined || facts.fileBytes === 0) return [];
+  if (details === undefined) return [];
   const needsLink = hasFilesInMirror(plan) && plan.stage !== 'leaving' && !facts.isLinked && !details.isHeld;
+  if (facts.fileBytes === 0) return needsLink && facts.isLinkedElsewhere ? ['link'] : [];
   const steps: readonly (FilesStep | undefined)[] = [
     needsLink ? 'link' : undefined,
     isWritable && plan.primary.id === copyId ? stepOfOwner(plan, details, facts) : undefined,

@@ -68,10 +68,10 @@ for (const role of ['secondary', 'primary'] as const) {
     const node = await createNode(test);
     const { volumes, kernel, drbd, folders } = node;
     const plan = { ...PLAN, primary: { id: role === 'primary' ? 'new' : 'other' } };
-    const record = { id: 'new', minor: 1, fileBytes: 1, plan };
-    await drbd.create(record, 1);
-    await folders.save(record as never);
     if (role === 'primary') {
+      const record = { id: 'new', minor: 1, fileBytes: 1, plan };
+      await drbd.create(record, 1);
+      await folders.save(record as never);
       await drbd.attach(record);
       Object.assign(kernel.devices.get('new') ?? assert.fail(), { disk: 'up-to-date' });
     }
@@ -91,6 +91,8 @@ for (const role of ['secondary', 'primary'] as const) {
     await until(() => held?.report?.problem !== undefined);
     assert.match(held?.report?.problem ?? '', /volume is in use - \[shell\]/);
     assert.notEqual(kernel.devices.get('new')?.role, role);
+    // The managers would take files without a device for a whole copy, and offer it for adoption.
+    if (role === 'secondary') assert.equal(held?.report?.fileBytes, 0);
 
     volumes.release('local');
     await until(() => held?.report?.device?.role === role && volumes.inspect('data').mirrorCopyId === 'new');
