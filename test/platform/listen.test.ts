@@ -56,7 +56,9 @@ describe('a socket of the daemon', () => {
         server.close();
       }
       assert.deepEqual(otherUser.outcomes, ['ENOENT', 'EACCES']);
-      assert.deepEqual(member.outcomes, ['ENOENT', 'connected']);
+      // On a busy machine, the member connects faster than the server accepts, and fills its queue.
+      const outcomes = member.outcomes.filter((outcome) => outcome !== 'EAGAIN');
+      assert.deepEqual(outcomes, ['ENOENT', 'connected']);
     });
   });
 
