@@ -165,6 +165,7 @@ function reportOf(
 function factsOf({ volumes, clock }: Tending, { record, mounted }: Tended, sight: CopySight): CopyFacts {
   const links = linksOf(volumes, record.id);
   const named = volumes.list().find(({ name }) => name === record.plan.volume);
+  // A link into a copy that is not mounted shows no identity, and no task starts on it.
   const linkedId = named?.identity === record.plan.id ? named?.mirrorCopyId : undefined;
   return {
     ...sight,

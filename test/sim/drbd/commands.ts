@@ -168,3 +168,8 @@ export function modelDrbd(options: ModelOptions): Drbd {
     ...{ settle: nothing, enlarge: nothing, grow: nothing, usedPercent: async () => 1 },
   };
 }
+
+/** Returns a model whose commands take no time, and whose new copies are empty. */
+export function instantDrbd(kernel: Kernel, kill: ModelOptions['kill'] = () => undefined): Drbd {
+  return modelDrbd({ kernel, kill, newContent: () => ({ rows: new Set() }), work: async () => undefined });
+}

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { before, describe } from 'node:test';
 import { addCases, type Bench, COPY, type Side, setUp } from './cases.ts';
-import { modelDrbd } from './commands.ts';
+import { instantDrbd } from './commands.ts';
 import { createKernel, type Kernel, reboot, rowsOn, takeImage, tick, writeRow } from './kernel.ts';
 
 function sideOf(kernel: Kernel): Side {
@@ -9,12 +9,7 @@ function sideOf(kernel: Kernel): Side {
   const device = () => kernel.devices.get(COPY.id) ?? assert.fail('no device');
   let kills = 0;
   return {
-    drbd: modelDrbd({
-      kernel,
-      newContent: () => ({ rows: new Set() }),
-      kill: () => kills++,
-      work: async () => undefined,
-    }),
+    drbd: instantDrbd(kernel, () => kills++),
     address: kernel.name,
     async write(row) {
       const killsBefore = kills;

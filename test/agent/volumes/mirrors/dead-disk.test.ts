@@ -4,7 +4,7 @@ import { setImmediate } from 'node:timers/promises';
 import { type MirrorsOptions, startMirrors } from '../../../../agent/volumes/mirrors/mirrors.ts';
 import type { HeldCopy } from '../../../../proto/messages.ts';
 import { steppedClock } from '../../../harness/stepped-clock.ts';
-import { modelDrbd } from '../../../sim/drbd/commands.ts';
+import { instantDrbd } from '../../../sim/drbd/commands.ts';
 import { createKernel, type Device } from '../../../sim/drbd/kernel.ts';
 
 const PLAN = { volume: 'data', generation: 1, phase: 'in-sync', stage: 'active', primary: { id: 'own' } };
@@ -28,12 +28,7 @@ async function startPrimary(
 ) {
   const { clock, advance } = steppedClock(0);
   const kernel = createKernel('a', () => false);
-  const drbd = modelDrbd({
-    kernel,
-    newContent: () => ({ rows: new Set() }),
-    kill: () => undefined,
-    work: async () => undefined,
-  });
+  const drbd = instantDrbd(kernel);
   const record = { id: 'own', minor: 0, fileBytes: 1, plan: PLAN };
   await drbd.create(record, 1);
   await drbd.attach(record);

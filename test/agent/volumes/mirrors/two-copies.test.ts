@@ -4,15 +4,15 @@ import assert from 'node:assert/strict';
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { it, type TestContext } from 'node:test';
-import { setTimeout } from 'node:timers/promises';
 import { copyFolders } from '../../../../agent/volumes/mirrors/copy-folders.ts';
 import { STEPS } from '../../../../agent/volumes/mirrors/copy-work.ts';
 import { startMirrors } from '../../../../agent/volumes/mirrors/mirrors.ts';
 import { createVolumeStore } from '../../../../agent/volumes/volume-store.ts';
 import { systemClock } from '../../../../platform/system-clock.ts';
 import type { HeldCopy } from '../../../../proto/messages.ts';
+import { eventually } from '../../../harness/eventually.ts';
 import { makeFolder } from '../../../harness/folder.ts';
-import { modelDrbd } from '../../../sim/drbd/commands.ts';
+import { instantDrbd } from '../../../sim/drbd/commands.ts';
 import { createKernel } from '../../../sim/drbd/kernel.ts';
 
 const PLAN = { id: 'mirror', volume: 'data', generation: 1, phase: 'alone', stage: 'active', stageId: 'a' };
@@ -28,12 +28,7 @@ async function createNode(test: TestContext) {
     makeFromFile: (_id: string, temporary: string) => mkdir(join(temporary, 'data')),
   };
   const kernel = createKernel('a', () => false);
-  const drbd = modelDrbd({
-    kernel,
-    newContent: () => ({ rows: new Set() }),
-    kill: () => undefined,
-    work: async () => undefined,
-  });
+  const drbd = instantDrbd(kernel);
   const tools = { drbd, folders, volumes, clock: systemClock, log };
   const take = (step: keyof typeof STEPS, id: string, store = volumes) =>
     STEPS[step]({
@@ -84,17 +79,17 @@ for (const role of ['secondary', 'primary'] as const) {
       return { orders: [{ copyId: 'new', action: 'follow', plan, details: DETAILS }] };
     };
     mirrors.open({ sessionId: '', calls: { syncMirrors } } as never);
-    const until = async (isDone: () => boolean) => {
-      while (!isDone()) await setTimeout(10, undefined, { signal: test.signal });
-    };
 
-    await until(() => held?.report?.problem !== undefined);
+    await eventually('a problem is reported', () => held?.report?.problem);
     assert.match(held?.report?.problem ?? '', /volume is in use - \[shell\]/);
     assert.notEqual(kernel.devices.get('new')?.role, role);
     // The managers would take files without a device for a whole copy, and offer it for adoption.
     if (role === 'secondary') assert.equal(held?.report?.fileBytes, 0);
 
     volumes.release('local');
-    await until(() => held?.report?.device?.role === role && volumes.inspect('data').mirrorCopyId === 'new');
+    await eventually(
+      'the new copy is in use',
+      () => held?.report?.device?.role === role && volumes.inspect('data').mirrorCopyId === 'new',
+    );
   });
 }
