@@ -29,10 +29,11 @@ import {
   isOutOfReach,
   type NewFolder,
   replaceFolderRule,
+  requireUsableFolder,
   volumeToReplace,
 } from '../../rules/volumes/volume-data-rules.ts';
 import { jobUsingVolume, requireNodeOfVolume, serviceUsingVolume } from '../../rules/volumes/volume-holds.ts';
-import { absenceOn, holdersOf, isOnStorage } from '../../rules/volumes/volume-places.ts';
+import { absenceOn, holdersOf, identityOn, isOnStorage } from '../../rules/volumes/volume-places.ts';
 import { requireAbility } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 import { askNode, type CalledNode, callNode } from '../call-node.ts';
@@ -146,7 +147,8 @@ async function* restore(
   const id = volume?.id ?? (reference === name ? name : nodeVolumeId(name, node.id));
   const stopping = { volume: id, reason: `volume ${name} is being restored`, nodeId: node.id, signal };
   const isGone = volume !== undefined && isOutOfReach(view, volume);
-  if (!isGone) requireSameNode(view, id, node, snapshot);
+  if (isGone) requireUsableFolder(volume, node, identityOn(node, name));
+  else requireSameNode(view, id, node, snapshot);
   // The node refuses this too, but only after the services have stopped.
   if (isOnStorage(node, name)) {
     throw new SkepError('FAILED_PRECONDITION', `cannot restore volume ${name}: it is on other storage`, {
@@ -225,6 +227,7 @@ function requireReplaceable(
       help: 'skep volume ls lists the volumes of all nodes',
     });
   }
+  if (content === 'existing') requireUsableFolder(volume, node, identityOn(node, name));
   if (isOutOfReach(view, volume)) return volume;
   if (content === 'empty') {
     throw new SkepError('FAILED_PRECONDITION', `volume ${name} is not lost, and its node is not down`, {

@@ -260,6 +260,18 @@ export function volumeToReplace(view: StoreView, reference: string, nodeId: stri
   return isOwnMeant ? own : volume;
 }
 
+/**
+ * Throws if the volume would stay where it is with this folder of another node. All copies of a mirror have one
+ * identity, also an abandoned one that a container keeps mounted.
+ */
+export function requireUsableFolder(volume: Volume, node: Node, identity: string | undefined): void {
+  if (withFolder(volume, node.id, identity).nodeId === node.id) return;
+  const { name } = volume.spec;
+  throw failedPrecondition(`volume ${name} of ${nodeName(node)} leads into a copy that is no longer in use`, {
+    help: `once no container there has it, its files become the volume ${name}_former_DATE`,
+  });
+}
+
 /** Makes a folder the data of a volume. Throws if the volume's own data has come back in the meantime. */
 export function replaceFolderRule(view: StoreView, folder: NewFolder): readonly Change[] {
   const { name, nodeId, identity, isSameData, replacesData, holdId } = folder;
@@ -275,6 +287,7 @@ export function replaceFolderRule(view: StoreView, folder: NewFolder): readonly 
       help: `the services continue there; to use the new folder all the same: skep volume adopt ${name} --node NODE --stop`,
     });
   }
+  requireUsableFolder(volume, findNode(view, nodeId), identity);
   const isConfirmed = identity === volume.identity && nodeWithNewerFolder(view, volume) !== undefined;
   const { lineage: _, ...withoutLineage } = volume;
   return [

@@ -6,11 +6,14 @@ import { changesForOnlyManager } from '../../../../manager/backup/core/only-mana
 import { CONTROLLERS } from '../../../../manager/control-loop.ts';
 import { standbyImages } from '../../../../manager/images/standby-images.ts';
 import { findProblems } from '../../../../manager/operations/alerts/core/problems.ts';
+import { restoreControl } from '../../../../manager/operations/volumes/restore-control.ts';
 import { stoppingTasks } from '../../../../manager/orchestrator/promotion.ts';
 import { ordersFor, reportCopiesRule } from '../../../../manager/rules/mirrors/mirror-orders.ts';
 import { adoptCopyRule } from '../../../../manager/rules/mirrors/mirror-rules.ts';
 import { replicationOf } from '../../../../manager/rules/mirrors/replication-status.ts';
-import { ADMINISTRATOR } from '../../../samples/call.ts';
+import { replaceFolderRule } from '../../../../manager/rules/volumes/volume-data-rules.ts';
+import { beginHold } from '../../../../manager/rules/volumes/volume-holds.ts';
+import { ADMINISTRATOR, LOCAL_CALL } from '../../../samples/call.ts';
 import { openOwnedSwarm } from '../../access/owned-swarm.ts';
 import { DEPLOYER } from '../../access/two-stacks.ts';
 import { counter } from '../../api/cluster-samples.ts';
@@ -242,6 +245,27 @@ describe('a replicated volume', () => {
     assert.deepEqual([volume().nodeId, problems()], ['a', ['volume-stalled']]);
     await adopt();
     assert.deepEqual([volume().nodeId, orderFor('a', old)?.action], ['b', 'export']);
+  });
+
+  it('neither adopts nor restores into an abandoned copy that a container keeps mounted', async () => {
+    const { setNode, tell, store, context, nodeOf, plan } = await openProtected();
+    await setNode('a', {}, 'down');
+    await tell('b', { ...APART, disk: 'consistent' }, { isTrusted: false });
+    await store.update((view) => adoptCopyRule(view, context, NAME, nodeOf('b')));
+    await setNode('b', {}, 'down');
+    await setNode('a', { volumes: [NAME, 'snapshot'] });
+    const control = restoreControl({ store, leading: () => ({}) } as never);
+    const adoption = { name: NAME, node: 'a', content: 'existing', stop: true } as const;
+    const restore = { volume: NAME, snapshot: 'snapshot', into: '', stop: true };
+    const refusal = /volume shop_data of a leads into a copy that is no longer in use/;
+
+    await assert.rejects(control.replaceVolume(adoption, LOCAL_CALL).next(), refusal);
+    await assert.rejects(control.restoreSnapshot(restore, LOCAL_CALL).next(), refusal);
+
+    // The node's description may be behind its answer.
+    await store.update((view) => beginHold(view, NAME, 'hold', '', 0));
+    const folder = { name: NAME, nodeId: 'a', identity: plan().id, isSameData: false, replacesData: true };
+    assert.throws(() => replaceFolderRule(store.view(), { ...folder, holdId: 'hold' }), refusal);
   });
 
   it('is left alone after a restore of the state, until both nodes have reported', async () => {
