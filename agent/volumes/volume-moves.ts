@@ -180,7 +180,8 @@ async function identifyVolume(
   if (!empty && (renews === true || accepts === true)) await volumes.accept(name);
   if (renews === true) await volumes.renew(name);
   if (changesIdentity === true) await volumes.changeIdentity(name);
-  return { identity: (await volumes.identify(name)).identity, former };
+  const { identity, mirrorCopyId } = await volumes.identify(name);
+  return { identity, former, ...(mirrorCopyId !== undefined && { isMirrorCopy: true }) };
 }
 
 export function createVolumeMoves(options: VolumeMovesOptions): VolumeMoves {

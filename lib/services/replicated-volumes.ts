@@ -63,6 +63,11 @@ export function copiesOf({ primary, secondary }: MirrorPlan): readonly MirrorCop
   return secondary === undefined ? [primary] : [primary, secondary];
 }
 
+/** Includes the parked copy that a new secondary replaces. */
+export function keptCopyIds(plan: MirrorPlan): readonly string[] {
+  return [...copiesOf(plan), plan.former].flatMap((copy) => copy?.id ?? []);
+}
+
 /** IDs become the names of files and of rules, on nodes other than the one that may have sent the plan. */
 export function isValidPlan(plan: MirrorPlan): boolean {
   const { id, stageId, former, port } = plan;

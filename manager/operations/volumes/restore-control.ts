@@ -108,7 +108,7 @@ async function* whileStopped(
 async function useFolder(
   options: VolumeControlOptions,
   node: Node,
-  { empty, ...folder }: Omit<NewFolder, 'nodeId' | 'identity'> & { readonly empty: boolean },
+  { empty, ...folder }: Omit<NewFolder, 'nodeId' | 'identity' | 'isMirrorCopy'> & { readonly empty: boolean },
   signal: AbortSignal,
 ): Promise<string> {
   const { store, leading, log } = options;
@@ -116,10 +116,14 @@ async function useFolder(
   const nodeId = node.id;
   const changesIdentity = isAbandonedFolder(store.view(), node, name);
   const request = { name, empty, renews: !folder.isSameData, changesIdentity };
-  const { identity, former = '' } = !nodeHas(node, 'volumeIdentities')
+  const {
+    identity,
+    former = '',
+    isMirrorCopy = false,
+  } = !nodeHas(node, 'volumeIdentities')
     ? {}
     : await identifyFolder(options, { ...leading(), nodeId, signal }, request);
-  await store.update((view) => replaceFolderRule(view, { ...folder, nodeId, identity }));
+  await store.update((view) => replaceFolderRule(view, { ...folder, nodeId, identity, isMirrorCopy }));
   log('info', 'A volume got another folder.', { name, nodeId });
   return former;
 }
@@ -147,7 +151,7 @@ async function* restore(
   const id = volume?.id ?? (reference === name ? name : nodeVolumeId(name, node.id));
   const stopping = { volume: id, reason: `volume ${name} is being restored`, nodeId: node.id, signal };
   const isGone = volume !== undefined && isOutOfReach(view, volume);
-  if (isGone) requireUsableFolder(volume, node, identityOn(node, name));
+  if (isGone) requireUsableFolder(volume, node, { identity: identityOn(node, name) });
   else requireSameNode(view, id, node, snapshot);
   // The node refuses this too, but only after the services have stopped.
   if (isOnStorage(node, name)) {
@@ -227,7 +231,7 @@ function requireReplaceable(
       help: 'skep volume ls lists the volumes of all nodes',
     });
   }
-  if (content === 'existing') requireUsableFolder(volume, node, identityOn(node, name));
+  if (content === 'existing') requireUsableFolder(volume, node, { identity: identityOn(node, name) });
   if (isOutOfReach(view, volume)) return volume;
   if (content === 'empty') {
     throw new SkepError('FAILED_PRECONDITION', `volume ${name} is not lost, and its node is not down`, {

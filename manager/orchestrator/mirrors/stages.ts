@@ -6,6 +6,7 @@ import {
   copiesOf,
   hasFilesInMirror,
   hasPeer,
+  keptCopyIds,
   lastReportOf,
 } from '../../../lib/services/replicated-volumes.ts';
 import {
@@ -57,7 +58,7 @@ function timeoutOf(
 }
 
 function withoutMirror({ mirror, mirrorFailure: _, ...volume }: MirroredVolume): Volume {
-  return { ...volume, discardedMirrorId: mirror.plan.id };
+  return { ...volume, discardedCopyIds: keptCopyIds(mirror.plan) };
 }
 
 /** Until the last step the files are in their folder, so any failure only discards the mirror. */

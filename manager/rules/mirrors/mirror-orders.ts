@@ -9,6 +9,7 @@ import {
   hasFilesInMirror,
   hasPeer,
   isValidPlan,
+  keptCopyIds,
   lastReportOf,
 } from '../../../lib/services/replicated-volumes.ts';
 import type { HeldCopy, MirrorDetails, MirrorOrder } from '../../../proto/messages.ts';
@@ -159,17 +160,15 @@ function actionOfMember(
 
 /** A node deletes a copy only if the managers know that its files are elsewhere. */
 function actionOfLeftover({ volumes }: StoreView, { id, plan: known }: HeldCopy): MirrorOrder['action'] {
-  const { mirror, discardedMirrorId } = volumes.get(known.volume) ?? {};
+  const { mirror, discardedCopyIds = [] } = volumes.get(known.volume) ?? {};
   if (mirror?.plan.id !== known.id) {
     const isUnneeded = ['formatting', 'filling'].includes(known.stage);
-    return isUnneeded || discardedMirrorId === known.id ? 'discard' : 'export';
+    return isUnneeded || discardedCopyIds.includes(id) ? 'discard' : 'export';
   }
   const { plan } = mirror;
   if (isInDoubt(mirror) || known.generation > plan.generation) return 'wait';
   if (plan.abandonedIds.includes(id)) return 'export';
-  const isKept =
-    plan.stage !== 'removing' && [...copiesOf(plan), plan.former].some((copy) => copy?.id === id);
-  return isKept ? 'park' : 'discard';
+  return plan.stage !== 'removing' && keptCopyIds(plan).includes(id) ? 'park' : 'discard';
 }
 
 export function hasCopies({ volumes }: Pick<StoreView, 'volumes'>, nodeId: string): boolean {

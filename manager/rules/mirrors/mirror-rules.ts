@@ -8,6 +8,7 @@ import {
   COPIES,
   copiesOf,
   hasFilesInMirror,
+  keptCopyIds,
   lastReportOf,
   MAX_MIRRORS,
   validReplicas,
@@ -196,9 +197,7 @@ export function adoptCopyRule(
       },
     );
   }
-  const others = [...copiesOf(mirror.plan), plan.former].flatMap((one) =>
-    one && one !== copy ? one.id : [],
-  );
+  const others = keptCopyIds(mirror.plan).filter((id) => id !== copy.id);
   const object = withPlan(withStage({ ...volume, mirror: { ...mirror, plan } }, 'active', context), {
     primary: copy,
     phase: 'alone',

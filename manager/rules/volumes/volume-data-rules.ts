@@ -243,6 +243,8 @@ export interface NewFolder {
   readonly name: string;
   readonly nodeId: string;
   readonly identity: string | undefined;
+  /** Only the node's answer tells this, not its description. */
+  readonly isMirrorCopy?: boolean;
   /** True if the folder continues the earlier data, as after a restore. Its backups then count as earlier ones. */
   readonly isSameData: boolean;
   /** True if the user chose the folder although the volume's own data is available. */
@@ -261,11 +263,16 @@ export function volumeToReplace(view: StoreView, reference: string, nodeId: stri
 }
 
 /**
- * Throws if the volume would stay where it is with this folder of another node. All copies of a mirror have one
- * identity, also an abandoned one that a container keeps mounted.
+ * Throws if the folder is a copy of a replicated volume that its tasks do not use, such as an abandoned one that a
+ * container keeps mounted. All copies of a mirror have one identity, and the node exports this one when it is free.
  */
-export function requireUsableFolder(volume: Volume, node: Node, identity: string | undefined): void {
-  if (withFolder(volume, node.id, identity).nodeId === node.id) return;
+export function requireUsableFolder(
+  volume: Volume,
+  node: Node,
+  { identity, isMirrorCopy = false }: Pick<NewFolder, 'identity' | 'isMirrorCopy'>,
+): void {
+  const { nodeId, mirror } = withFolder(volume, node.id, identity);
+  if (mirror === undefined ? !isMirrorCopy : nodeId === node.id) return;
   const { name } = volume.spec;
   throw failedPrecondition(`volume ${name} of ${nodeName(node)} leads into a copy that is no longer in use`, {
     help: `once no container there has it, its files become the volume ${name}_former_DATE`,
@@ -287,7 +294,7 @@ export function replaceFolderRule(view: StoreView, folder: NewFolder): readonly 
       help: `the services continue there; to use the new folder all the same: skep volume adopt ${name} --node NODE --stop`,
     });
   }
-  requireUsableFolder(volume, findNode(view, nodeId), identity);
+  requireUsableFolder(volume, findNode(view, nodeId), folder);
   const isConfirmed = identity === volume.identity && nodeWithNewerFolder(view, volume) !== undefined;
   const { lineage: _, ...withoutLineage } = volume;
   return [

@@ -7,11 +7,13 @@ import { it, type TestContext } from 'node:test';
 import { copyFolders } from '../../../../agent/volumes/mirrors/copy-folders.ts';
 import { STEPS } from '../../../../agent/volumes/mirrors/copy-work.ts';
 import { startMirrors } from '../../../../agent/volumes/mirrors/mirrors.ts';
+import { createVolumeMoves } from '../../../../agent/volumes/volume-moves.ts';
 import { createVolumeStore } from '../../../../agent/volumes/volume-store.ts';
 import { systemClock } from '../../../../platform/system-clock.ts';
 import type { HeldCopy } from '../../../../proto/messages.ts';
 import { eventually } from '../../../harness/eventually.ts';
 import { makeFolder } from '../../../harness/folder.ts';
+import { LOCAL_CALL } from '../../../samples/call.ts';
 import { instantDrbd } from '../../../sim/drbd/commands.ts';
 import { createKernel } from '../../../sim/drbd/kernel.ts';
 
@@ -40,6 +42,15 @@ async function createNode(test: TestContext) {
   await take('link', 'old');
   return { ...tools, kernel, take };
 }
+
+it('tells the managers that a folder to adopt is a copy', async (test) => {
+  const { handlers } = createVolumeMoves((await createNode(test)) as never);
+  const identify = (empty: boolean) =>
+    handlers.identifyVolume({ name: 'data', empty, renews: true }, LOCAL_CALL);
+
+  assert.deepEqual(await identify(false), { identity: PLAN.id, former: '', isMirrorCopy: true });
+  assert.equal((await identify(true)).isMirrorCopy, undefined);
+});
 
 for (const call of ['lookAgain', 'remove'] as const) {
   it(`exports an old copy whose link the new one replaces right before ${call}`, async (test) => {

@@ -1,119 +1,13 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { MirrorReport, NodeDescription, NodeState } from '../../../../lib/domain/objects.ts';
-import { copiesOf } from '../../../../lib/services/replicated-volumes.ts';
 import { changesForOnlyManager } from '../../../../manager/backup/core/only-manager.ts';
-import { CONTROLLERS } from '../../../../manager/control-loop.ts';
 import { standbyImages } from '../../../../manager/images/standby-images.ts';
-import { findProblems } from '../../../../manager/operations/alerts/core/problems.ts';
-import { restoreControl } from '../../../../manager/operations/volumes/restore-control.ts';
 import { stoppingTasks } from '../../../../manager/orchestrator/promotion.ts';
 import { ordersFor, reportCopiesRule } from '../../../../manager/rules/mirrors/mirror-orders.ts';
 import { adoptCopyRule } from '../../../../manager/rules/mirrors/mirror-rules.ts';
-import { replicationOf } from '../../../../manager/rules/mirrors/replication-status.ts';
-import { replaceFolderRule } from '../../../../manager/rules/volumes/volume-data-rules.ts';
-import { beginHold } from '../../../../manager/rules/volumes/volume-holds.ts';
-import { ADMINISTRATOR, LOCAL_CALL } from '../../../samples/call.ts';
-import { openOwnedSwarm } from '../../access/owned-swarm.ts';
+import { ADMINISTRATOR } from '../../../samples/call.ts';
 import { DEPLOYER } from '../../access/two-stacks.ts';
-import { counter } from '../../api/cluster-samples.ts';
-
-const GIBIBYTE = 1024 ** 3;
-const NAME = 'shop_data';
-const KEY = 'x-replicas: {size: 1g}';
-const APART = { connection: 'connecting', peerRole: 'unknown', peerDisk: 'unknown' } as const;
-
-/** The nodes a, b and c have DRBD. Their reports are written by hand. */
-async function openSwarm(fields: Partial<NodeDescription> = {}, role: 'manager' | 'worker' = 'manager') {
-  const swarm = await openOwnedSwarm();
-  const { store } = swarm;
-  const context = { nowMs: Date.now(), newId: counter('id') };
-  const nodeOf = (id: string) => store.view().nodes.get(id) ?? assert.fail(id);
-  const setNode = (id: string, change: Partial<NodeDescription>, state: NodeState = 'ready') => {
-    const node = store.view().nodes.get(id) ?? { ...nodeOf('m1'), id, version: 0, routerAddress: '' };
-    const description = { ...(node.description ?? assert.fail()), hostname: id, ...change };
-    const object = { ...node, description, spec: { ...node.spec, role }, status: { ...node.status, state } };
-    return store.update(() => [{ kind: 'put', object }]);
-  };
-  for (const [place, id] of ['a', 'b', 'c'].entries())
-    await setNode(id, {
-      mirrorSupport: {},
-      dataPathAddress: `192.168.7.${place + 1}`,
-      memoryBytes: 4 * GIBIBYTE,
-      ...fields,
-    });
-  const volume = () => store.view().volumes.get(NAME) ?? assert.fail();
-  const plan = () => volume().mirror?.plan ?? assert.fail(volume().mirrorFailure?.message);
-  const decide = async (laterMs = 0) => {
-    context.nowMs += laterMs;
-    for (let pass = 0; pass < 4; pass++)
-      for (const one of CONTROLLERS) await store.update((view) => one.decide(view, context).changes);
-  };
-  const tell = async (
-    nodeId: string,
-    device: Partial<MirrorReport['device']> = {},
-    other: Partial<MirrorReport> = {},
-  ) => {
-    const { id } = copiesOf(plan()).find((copy) => copy.nodeId === nodeId) ?? assert.fail();
-    const [role, peerRole] =
-      id === plan().primary.id ? (['primary', 'secondary'] as const) : (['secondary', 'primary'] as const);
-    const report: MirrorReport = {
-      ...{
-        copyId: id,
-        generation: plan().generation,
-        fileBytes: GIBIBYTE,
-        isTrusted: true,
-        isStageDone: true,
-        ageMinutes: 5,
-        grownBytes: GIBIBYTE,
-        ...other,
-      },
-      device: {
-        connection: 'connected',
-        role,
-        peerRole,
-        disk: 'up-to-date',
-        peerDisk: 'up-to-date',
-        isFrozen: false,
-        ...device,
-      },
-    };
-    await store.update((view) => reportCopiesRule(view, nodeId, [{ id, plan: plan(), report }]));
-    await decide();
-  };
-  const held = (nodeId: string) => ({
-    id: copiesOf(plan()).find((copy) => copy.nodeId === nodeId)?.id ?? '',
-    plan: plan(),
-  });
-  return {
-    ...{ ...swarm, context, nodeOf, setNode, volume, plan, decide, tell, held },
-    status: () => replicationOf(store.view(), volume()) ?? assert.fail(),
-    orderFor: (nodeId: string, copy = held(nodeId)) => ordersFor(store.view(), nodeId, [copy], String)[0],
-    problems: () =>
-      findProblems(store.view(), context.nowMs).problems.flatMap(({ kind, object }) =>
-        object === `volume/${NAME}` && kind !== 'no-backup' ? kind : [],
-      ),
-  };
-}
-
-/** The primary is on a, and the secondary on b. */
-async function openProtected(serviceKeys = '') {
-  const swarm = await openSwarm();
-  await swarm.deploy(ADMINISTRATOR, 'shop', swarm.fileWith('data', KEY, serviceKeys));
-  await swarm.decide();
-  for (let round = 0; round < 6; round++) for (const nodeId of ['b', 'a']) await swarm.tell(nodeId);
-  await swarm.setNode('a', {
-    volumes: [NAME],
-    volumeDetails: { identities: { [NAME]: swarm.plan().id }, onStorage: [] },
-  });
-  await swarm.setNode('b', {
-    volumes: [NAME],
-    volumeDetails: { identities: {}, onStorage: [], absent: [{ name: NAME, reason: 'link' }] },
-  });
-  await swarm.decide();
-  assert.deepEqual([swarm.status().state, swarm.problems()], ['protected', []]);
-  return swarm;
-}
+import { APART, GIBIBYTE, KEY, NAME, openProtected, openSwarm } from './mirrored-swarm.ts';
 
 describe('the switch of a replicated volume', () => {
   const addServiceThatAvoidsA = ({ must, image }: Awaited<ReturnType<typeof openProtected>>) =>
@@ -245,27 +139,6 @@ describe('a replicated volume', () => {
     assert.deepEqual([volume().nodeId, problems()], ['a', ['volume-stalled']]);
     await adopt();
     assert.deepEqual([volume().nodeId, orderFor('a', old)?.action], ['b', 'export']);
-  });
-
-  it('neither adopts nor restores into an abandoned copy that a container keeps mounted', async () => {
-    const { setNode, tell, store, context, nodeOf, plan } = await openProtected();
-    await setNode('a', {}, 'down');
-    await tell('b', { ...APART, disk: 'consistent' }, { isTrusted: false });
-    await store.update((view) => adoptCopyRule(view, context, NAME, nodeOf('b')));
-    await setNode('b', {}, 'down');
-    await setNode('a', { volumes: [NAME, 'snapshot'] });
-    const control = restoreControl({ store, leading: () => ({}) } as never);
-    const adoption = { name: NAME, node: 'a', content: 'existing', stop: true } as const;
-    const restore = { volume: NAME, snapshot: 'snapshot', into: '', stop: true };
-    const refusal = /volume shop_data of a leads into a copy that is no longer in use/;
-
-    await assert.rejects(control.replaceVolume(adoption, LOCAL_CALL).next(), refusal);
-    await assert.rejects(control.restoreSnapshot(restore, LOCAL_CALL).next(), refusal);
-
-    // The node's description may be behind its answer.
-    await store.update((view) => beginHold(view, NAME, 'hold', '', 0));
-    const folder = { name: NAME, nodeId: 'a', identity: plan().id, isSameData: false, replacesData: true };
-    assert.throws(() => replaceFolderRule(store.view(), { ...folder, holdId: 'hold' }), refusal);
   });
 
   it('is left alone after a restore of the state, until both nodes have reported', async () => {
