@@ -137,13 +137,7 @@ export function firstPlan(scope: MirrorPass, volume: Volume, group: readonly Vol
   if (port === undefined) return withObstacle(volume, 'all ports for replicated volumes are taken');
   const plan = {
     ...{ id: context.newId(), generation: 1, volume: id, port },
-    ...({
-      phase: 'new',
-      stage: 'formatting',
-      stageId: context.newId(),
-      isAdopted: false,
-      abandonedIds: [],
-    } as const),
+    ...({ phase: 'new', stage: 'formatting', stageId: context.newId(), isAdopted: false } as const),
     primary: { id: context.newId(), nodeId: first.id },
     secondary: { id: context.newId(), nodeId: second },
   };

@@ -6,7 +6,6 @@ import {
   copiesOf,
   hasFilesInMirror,
   hasPeer,
-  keptCopyIds,
   lastReportOf,
 } from '../../../lib/services/replicated-volumes.ts';
 import {
@@ -17,6 +16,7 @@ import {
   isMirrored,
   isServed,
   type MirroredVolume,
+  withDiscarded,
   withStage,
 } from '../../rules/mirrors/mirror-state.ts';
 import { isSwarmBackupRunning } from '../../rules/swarm/recovery.ts';
@@ -57,8 +57,9 @@ function timeoutOf(
     : undefined;
 }
 
-function withoutMirror({ mirror, mirrorFailure: _, ...volume }: MirroredVolume): Volume {
-  return { ...volume, discardedCopyIds: keptCopyIds(mirror.plan) };
+function withoutMirror(volume: MirroredVolume): Volume {
+  const { mirror: _mirror, mirrorFailure: _failure, ...rest } = withDiscarded(volume, []);
+  return rest;
 }
 
 /** Until the last step the files are in their folder, so any failure only discards the mirror. */

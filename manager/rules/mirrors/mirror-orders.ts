@@ -14,6 +14,7 @@ import {
 } from '../../../lib/services/replicated-volumes.ts';
 import type { HeldCopy, MirrorDetails, MirrorOrder } from '../../../proto/messages.ts';
 import type { StoreView } from '../../store/store.ts';
+import { isOutOfReach } from '../volumes/volume-data-rules.ts';
 import { serviceUsingVolume } from '../volumes/volume-holds.ts';
 import {
   currentReport,
@@ -25,6 +26,7 @@ import {
   type MirroredVolume,
   mirrorAddressOf,
   whyBound,
+  withoutDiscarded,
   withPlan,
 } from './mirror-state.ts';
 
@@ -37,7 +39,10 @@ function withLaterPlan(volume: MirroredVolume, held: readonly HeldCopy[]): Mirro
   const { mirror } = volume;
   const { plan } = held.find((copy) => copy.plan.generation > mirror.plan.generation) ?? {};
   if (plan === undefined || mirror.isUnconfirmed !== true || !isValidPlan(plan)) return undefined;
-  const unconfirmed = { ...volume, mirror: { ...mirror, plan, reports: [], isUnconfirmed: true } };
+  const unconfirmed = {
+    ...withoutDiscarded(volume),
+    mirror: { ...mirror, plan, reports: [], isUnconfirmed: true },
+  };
   return withPlan(unconfirmed, { generation: plan.generation, volume: volume.id });
 }
 
@@ -159,16 +164,19 @@ function actionOfMember(
 }
 
 /** A node deletes a copy only if the managers know that its files are elsewhere. */
-function actionOfLeftover({ volumes }: StoreView, { id, plan: known }: HeldCopy): MirrorOrder['action'] {
-  const { mirror, discardedCopyIds = [] } = volumes.get(known.volume) ?? {};
-  if (mirror?.plan.id !== known.id) {
-    const isUnneeded = ['formatting', 'filling'].includes(known.stage);
-    return isUnneeded || discardedCopyIds.includes(id) ? 'discard' : 'export';
+function actionOfLeftover(view: StoreView, { id, plan: known }: HeldCopy): MirrorOrder['action'] {
+  const volume = view.volumes.get(known.volume);
+  const mirror = volume?.mirror?.plan.id === known.id ? volume.mirror : undefined;
+  const isRemoved = mirror?.plan.stage === 'removing';
+  if (mirror === undefined) {
+    if (['formatting', 'filling'].includes(known.stage)) return 'discard';
+  } else {
+    if (isInDoubt(mirror) || known.generation > mirror.plan.generation) return 'wait';
+    if (keptCopyIds(mirror.plan).includes(id)) return isRemoved ? 'discard' : 'park';
   }
-  const { plan } = mirror;
-  if (isInDoubt(mirror) || known.generation > plan.generation) return 'wait';
-  if (plan.abandonedIds.includes(id)) return 'export';
-  return plan.stage !== 'removing' && keptCopyIds(plan).includes(id) ? 'park' : 'discard';
+  if (!volume?.discardedCopies?.some((copy) => copy.id === id && copy.generation >= known.generation))
+    return 'export';
+  return isOutOfReach(view, volume) && !isRemoved ? 'park' : 'discard';
 }
 
 export function hasCopies({ volumes }: Pick<StoreView, 'volumes'>, nodeId: string): boolean {

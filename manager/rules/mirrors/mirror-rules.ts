@@ -8,7 +8,6 @@ import {
   COPIES,
   copiesOf,
   hasFilesInMirror,
-  keptCopyIds,
   lastReportOf,
   MAX_MIRRORS,
   validReplicas,
@@ -34,6 +33,7 @@ import {
   isSound,
   type MirroredVolume,
   mirrorObstacle,
+  withoutDiscarded,
   withPlan,
   withStage,
 } from './mirror-state.ts';
@@ -197,15 +197,13 @@ export function adoptCopyRule(
       },
     );
   }
-  const others = keptCopyIds(mirror.plan).filter((id) => id !== copy.id);
   const object = withPlan(withStage({ ...volume, mirror: { ...mirror, plan } }, 'active', context), {
     primary: copy,
     phase: 'alone',
     isAdopted: true,
     generation: plan.generation + ADOPTION_GENERATIONS,
-    abandonedIds: [...plan.abandonedIds, ...others],
   });
-  return [{ kind: 'put', object }];
+  return [{ kind: 'put', object: withoutDiscarded(object) }];
 }
 
 /** Lets the nodes delete their copies. The caller has checked that no task needs the volume. */

@@ -17,6 +17,7 @@ import {
   copiesOf,
   hasFilesInMirror,
   hasPeer,
+  keptCopyIds,
   lastReportOf,
 } from '../../../lib/services/replicated-volumes.ts';
 import { slotsMounting } from '../../../lib/services/task-volumes.ts';
@@ -88,13 +89,38 @@ export function isGone({ nodes }: Nodes, { nodeId }: MirrorCopy): boolean {
   return (nodes.get(nodeId)?.status.state ?? 'down') === 'down';
 }
 
+/** Earlier ones are exported. */
+const MAX_DISCARDED_COPIES = 20;
+
+/** Lets the nodes delete the copies of the present plan that are not in `keptIds`. */
+export function withDiscarded(volume: MirroredVolume, keptIds: readonly string[]): MirroredVolume {
+  const {
+    discardedCopies = [],
+    mirror: { plan },
+  } = volume;
+  const added = keptCopyIds(plan).flatMap((id) =>
+    keptIds.includes(id) ? [] : { id, generation: plan.generation },
+  );
+  if (added.length === 0) return volume;
+  return { ...volume, discardedCopies: [...discardedCopies, ...added].slice(-MAX_DISCARDED_COPIES) };
+}
+
+/** For a volume that goes on with other data, which may lack the writes of any earlier copy. */
+export function withoutDiscarded<Kind extends Volume>(volume: Kind): Omit<Kind, 'discardedCopies'> {
+  const { discardedCopies: _, ...rest } = volume;
+  return rest;
+}
+
 /** Returns the volume with the next plan. An order to disconnect ends unless `change` repeats it. */
 export function withPlan(volume: MirroredVolume, change: Partial<MirrorPlan>): MirroredVolume {
   const { survivorId: _, former, ...before } = volume.mirror.plan;
   const isKept = former !== undefined && change.phase !== 'in-sync' && change.isAdopted !== true;
   const plan = { ...before, ...(isKept && { former }), generation: before.generation + 1, ...change };
   const reports = copiesOf(plan).flatMap((copy) => lastReportOf(volume.mirror, copy) ?? []);
-  const mirrored = { ...volume, mirror: { ...volume.mirror, plan, reports } };
+  const mirrored = {
+    ...withDiscarded(volume, keptCopyIds(plan)),
+    mirror: { ...volume.mirror, plan, reports },
+  };
   if (!hasFilesInMirror(plan)) return mirrored;
   const lineage = volume.lineage ?? newLineage(plan.id, volume.updatedAtMs);
   return { ...mirrored, nodeId: plan.primary.nodeId, identity: plan.id, lineage };

@@ -22,7 +22,7 @@ import type { StoreView } from '../../store/store.ts';
 import { HELD_HELP } from '../check/removals.ts';
 import { describeUsers, type ObjectUser } from '../check/users.ts';
 import { findNode } from '../find.ts';
-import { isMirrored, isServed, mirrorWait } from '../mirrors/mirror-state.ts';
+import { isMirrored, isServed, mirrorWait, withoutDiscarded } from '../mirrors/mirror-state.ts';
 import type { Outcome } from '../rule.ts';
 import { nodeVolumeOf, nodeVolumesNamed, volumeLabel, volumeOn } from './node-volumes.ts';
 import {
@@ -297,10 +297,6 @@ export function replaceFolderRule(view: StoreView, folder: NewFolder): readonly 
   requireUsableFolder(volume, findNode(view, nodeId), folder);
   const isConfirmed = identity === volume.identity && nodeWithNewerFolder(view, volume) !== undefined;
   const { lineage: _, ...withoutLineage } = volume;
-  return [
-    {
-      kind: 'put',
-      object: withFolder(withoutDoubt(isSameData || isConfirmed ? volume : withoutLineage), nodeId, identity),
-    },
-  ];
+  const before = withoutDiscarded(withoutDoubt(isSameData || isConfirmed ? volume : withoutLineage));
+  return [{ kind: 'put', object: withFolder(before, nodeId, identity) }];
 }

@@ -61,7 +61,6 @@ describe('standby images', () => {
       stage: 'active',
       stageId: 's',
       isAdopted: false,
-      abandonedIds: [],
       primary: { id: '1', nodeId: 'a' },
       secondary: { id: '2', nodeId: 'b' },
     } as const;

@@ -7,6 +7,8 @@ import { beginHold } from '../../../../manager/rules/volumes/volume-holds.ts';
 import { LOCAL_CALL } from '../../../samples/call.ts';
 import { APART, NAME, openProtected } from './mirrored-swarm.ts';
 
+const ALONE = { ...APART, connection: 'standalone' } as const;
+
 /** The user has adopted the copy on b while a was down. The node a still has the volume mounted. */
 async function openAdopted() {
   const swarm = await openProtected();
@@ -21,7 +23,7 @@ async function openAdopted() {
     ...swarm,
     abandoned,
     async keepOneCopy() {
-      const tellAlone = () => tell('b', { ...APART, connection: 'standalone' });
+      const tellAlone = () => tell('b', ALONE);
       await showOnB(plan().id);
       await store.update(
         (view) => replicateVolumeRule(view, context, { name: NAME, copies: 1, sizeBytes: 0 }).changes,
@@ -71,4 +73,68 @@ describe('an abandoned copy', () => {
       assert.throws(() => replaceFolderRule(store.view(), { ...folder, ...choice }), refusal);
     });
   }
+});
+
+/** The copy on b was made again on c while b was down. */
+async function openReplaced() {
+  const swarm = await openProtected();
+  const { setNode, tell, decide, held, volume, plan } = swarm;
+  const [before, replaced] = [volume(), held('b')];
+  await setNode('b', {}, 'down');
+  await tell('a', { ...APART, isFrozen: true });
+  for (const isFrozen of [true, false]) await tell('a', { ...ALONE, isFrozen });
+  await decide(11 * 60_000);
+  for (const nodeId of ['a', 'c']) await tell(nodeId, ALONE);
+  for (let round = 0; round < 3; round++) for (const nodeId of ['c', 'a']) await tell(nodeId);
+  assert.deepEqual([plan().phase, plan().secondary?.nodeId], ['in-sync', 'c']);
+  return { ...swarm, before, replaced };
+}
+
+describe('a copy that is in no plan', () => {
+  it('is exported if a restored state has never known it', async () => {
+    const { store, before, volume, held, setNode, tell, context, nodeOf, orderFor } = await openReplaced();
+    const newest = held('c');
+    const mirror = { ...(before.mirror ?? assert.fail()), reports: [], isUnconfirmed: true };
+    await setNode('a', {}, 'down');
+    await store.update(() => [{ kind: 'put', object: { ...before, version: volume().version, mirror } }]);
+    await setNode('b', {});
+    await tell('b', { ...ALONE, disk: 'consistent' }, { isTrusted: false });
+    await store.update((view) => adoptCopyRule(view, context, NAME, nodeOf('b')));
+
+    assert.equal(orderFor('c', newest)?.action, 'export');
+  });
+
+  for (const wayOut of ['adopt', 'reset']) {
+    it(`is kept while its successors are out of reach, and exported after ${wayOut}`, async () => {
+      const { store, replaced, setNode, tell, context, nodeOf, orderFor } = await openReplaced();
+      assert.equal(orderFor('b', replaced)?.action, 'discard');
+      await setNode('a', {}, 'down');
+      await tell('c', { ...APART, disk: 'consistent' }, { isTrusted: false });
+      assert.equal(orderFor('b', replaced)?.action, 'park');
+
+      if (wayOut === 'adopt') await store.update((view) => adoptCopyRule(view, context, NAME, nodeOf('c')));
+      else {
+        const folder = {
+          name: NAME,
+          nodeId: 'm1',
+          identity: 'empty',
+          isSameData: false,
+          replacesData: false,
+        };
+        await store.update((view) => beginHold(view, NAME, 'hold', '', 0));
+        await store.update((view) => replaceFolderRule(view, { ...folder, holdId: 'hold' }));
+      }
+      assert.equal(orderFor('b', replaced)?.action, 'export');
+    });
+  }
+
+  it('is kept after the end of its mirror, if it has a later plan or the folder is out of reach', async () => {
+    const { held, keepOneCopy, orderFor, setNode } = await openAdopted();
+    const copy = held('b');
+    await keepOneCopy();
+    const later = { ...copy, plan: { ...copy.plan, generation: 2 * copy.plan.generation } };
+    assert.equal(orderFor('b', later)?.action, 'export');
+    await setNode('b', {}, 'down');
+    assert.equal(orderFor('b', copy)?.action, 'park');
+  });
 });
