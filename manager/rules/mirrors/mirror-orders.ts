@@ -16,6 +16,7 @@ import type { HeldCopy, MirrorDetails, MirrorOrder } from '../../../proto/messag
 import type { StoreView } from '../../store/store.ts';
 import { isOutOfReach } from '../volumes/volume-data-rules.ts';
 import { serviceUsingVolume } from '../volumes/volume-holds.ts';
+import { whyLost } from '../volumes/volume-places.ts';
 import {
   currentReport,
   isGone,
@@ -176,7 +177,8 @@ function actionOfLeftover(view: StoreView, { id, plan: known }: HeldCopy): Mirro
   }
   if (!volume?.discardedCopies?.some((copy) => copy.id === id && copy.generation >= known.generation))
     return 'export';
-  return isOutOfReach(view, volume) && !isRemoved ? 'park' : 'discard';
+  if (isRemoved || !isOutOfReach(view, volume)) return 'discard';
+  return whyLost(view, volume) === undefined ? 'park' : 'export';
 }
 
 export function hasCopies({ volumes }: Pick<StoreView, 'volumes'>, nodeId: string): boolean {

@@ -128,6 +128,12 @@ describe('a copy that is in no plan', () => {
     });
   }
 
+  it('is exported when the nodes of its successors are removed', async () => {
+    const { store, replaced, orderFor } = await openReplaced();
+    await store.update(() => ['a', 'c'].map((id) => ({ kind: 'remove', objectKind: 'node', id })));
+    assert.equal(orderFor('b', replaced)?.action, 'export');
+  });
+
   it('is kept after the end of its mirror, if it has a later plan or the folder is out of reach', async () => {
     const { held, keepOneCopy, orderFor, setNode } = await openAdopted();
     const copy = held('b');
