@@ -103,7 +103,9 @@ function watchSwitches({ world, ledgers }: Scene, machine: NodeMachine, peer: No
       seen.hasBegun ||= isSwitching;
       seen.hasWaited ||= isSwitching && states[1] !== 'ready';
       seen.hasFailed ||= seen.hasBegun && move === undefined && nodeId === machine.nodeId;
-      seen.hasCause ||= mirror?.plan.phase !== 'in-sync';
+      // Copies that meet again after a short cut stay in sync, but a frozen primary cannot be demoted.
+      seen.hasCause ||=
+        mirror?.plan.phase !== 'in-sync' || mirror.reports.some(({ device }) => device?.isFrozen);
     }
   };
   return { seen, stop: world.entries.add(note) };
