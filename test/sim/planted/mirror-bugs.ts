@@ -35,6 +35,18 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
     to: '(isPlanted ? [] : volumes.userIds(name))',
   }),
   {
+    name: 'deletes an abandoned copy after its mirror has ended',
+    features: ['mirrors'],
+    rule: 'deletes the only copy of acknowledged writes',
+    replacements: [
+      {
+        module: 'manager/rules/mirrors/mirror-orders',
+        from: 'const isRemoved =',
+        to: 'if (isPlanted && mirror === undefined) return "discard"; const isRemoved =',
+      },
+    ],
+  },
+  {
     name: 'ends the switch of a drain when the other node is late',
     features: ['mirrors'],
     rule: 'a switch fails although both copies are current',

@@ -29,6 +29,7 @@ function foldersOf(
   { inputs: { clock, chance } }: World,
   { volumes }: NodeMachine,
   { kernel, records }: Host,
+  beforeDeletion: (id: string) => void,
 ): CopyFolders {
   const copied = new Map<string, Content>();
   const work = (maxMs: number) => pause(clock, chance.below(maxMs));
@@ -45,6 +46,7 @@ function foldersOf(
       records.set(record.id, JSON.stringify(record));
     },
     async remove(id) {
+      beforeDeletion(id);
       kernel.backings.delete(id);
       await work(10);
       records.delete(id);
@@ -68,7 +70,7 @@ function foldersOf(
 
 export type Machines = ReturnType<typeof createMachines>;
 
-export function createMachines(world: World) {
+export function createMachines(world: World, beforeDeletion: (machine: NodeMachine, id: string) => void) {
   const { network, chance, clock, log } = world.inputs;
   const hosts = new Map<string, Host>();
   const hostOf = ({ name }: NodeMachine): Host => {
@@ -101,7 +103,7 @@ export function createMachines(world: World) {
         },
         work: () => pause(clock, chance.fraction() ** 3 * MAX_COMMAND_MS),
       });
-      const folders = foldersOf(world, machine, hostOf(machine));
+      const folders = foldersOf(world, machine, hostOf(machine), (id) => beforeDeletion(machine, id));
       return startMirrors({ drbd, folders, volumes, clock, log });
     },
   };

@@ -7,6 +7,7 @@ import type { StoreView } from '../../../../manager/store/store.ts';
 import { pause } from '../../../../platform/system-clock.ts';
 import { changeService, withContainer } from '../../cluster/applications.ts';
 import { leader } from '../../cluster/cluster.ts';
+import { checkRule } from '../../cluster/inputs.ts';
 import { changeNode } from '../../cluster/users.ts';
 import { type Command, type Feature, members, type World } from '../../cluster/world.ts';
 import { reboot, rowsOn } from '../../drbd/kernel.ts';
@@ -14,6 +15,7 @@ import type { Container } from '../../node/machine.ts';
 import { killDaemon, startDaemon } from '../../node/node.ts';
 import { readAll } from '../volumes/orders.ts';
 import { cutBetween, mirrorFaults } from './faults.ts';
+import { abandonThePrimary, checkDeletion } from './leftover-copies.ts';
 import { createMachines, type Machines } from './machines.ts';
 import { disturbADrain, hangThePrimary, returnFromImage } from './single-faults.ts';
 
@@ -23,12 +25,14 @@ const FAILOVER_LIMIT_MS = 60_000;
 /** One in so many seeds ends with a state that has gone back. */
 const SEEDS_PER_RESTORE = 10;
 const SEEDS_PER_DRAIN = 2;
+const SEEDS_PER_ADOPTION = 4;
 
 interface Bank {
   readonly world: World;
   readonly machines: Machines;
   /** The acknowledged rows of each volume. */
   readonly ledgers: ReadonlyMap<string, Set<number>>;
+  readonly acknowledged: Set<number>;
   /** What the store has had, for a restore of its state. */
   readonly earlier: Volume[];
   readonly counts: Record<(typeof CASES)[number], number>;
@@ -45,6 +49,7 @@ const CASES = [
   'replaced copies',
   'volumes that leave a mirror',
   'plans that nodes give back',
+  'abandoned copies that outlast their mirror',
 ] as const;
 
 /** If two nodes both acknowledged, one of them would lack the rows of the other. */
@@ -272,12 +277,23 @@ export const MIRRORS: Feature = {
   managerCounts: [1, 3],
   join(world) {
     const { chance } = world.inputs;
-    const machines = createMachines(world);
+    const machines = createMachines(world, (machine, id) =>
+      checkRule(world.inputs, () => checkDeletion(bank, machine, id)),
+    );
     const ledgers = new Map(
       chance.pick([['accounts'], ['accounts', 'journal']]).map((name) => [name, new Set<number>()]),
     );
     const counts = Object.fromEntries(CASES.map((name) => [name, 0])) as Bank['counts'];
-    const bank: Bank = { world, machines, ledgers, counts, earlier: [], lastWriter: '', sizeBytes: GIBIBYTE };
+    const bank: Bank = {
+      world,
+      machines,
+      ledgers,
+      counts,
+      acknowledged: new Set(),
+      earlier: [],
+      lastWriter: '',
+      sizeBytes: GIBIBYTE,
+    };
     world.volumeChanges.add((volume) => count(bank, volume));
     return {
       ...(chance.happens(0.7) && { settings: { replaceAfterMs: 3_000 } }),
@@ -291,6 +307,7 @@ export const MIRRORS: Feature = {
         if (!ledgers.has(volume)) return;
         checkRows(bank, container, volume);
         ledgers.get(volume)?.add(row);
+        bank.acknowledged.add(row);
         bank.lastWriter = container.task.nodeId;
       },
       repair: () => repair(bank),
@@ -301,6 +318,7 @@ export const MIRRORS: Feature = {
           : []),
         ...(world.plan.seed % SEEDS_PER_DRAIN === 1 ? [() => disturbADrain(bank)] : []),
         ...(world.plan.seed % SEEDS_PER_RESTORE === 0 ? [() => forgetPlans(bank)] : []),
+        ...(world.plan.seed % SEEDS_PER_ADOPTION === 2 ? [() => abandonThePrimary(bank)] : []),
       ],
       counts: () => counts,
     };
