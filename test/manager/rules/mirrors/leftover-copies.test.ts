@@ -1,9 +1,13 @@
 import assert from 'node:assert/strict';
+import { Readable } from 'node:stream';
 import { describe, it } from 'node:test';
 import { restoreControl } from '../../../../manager/operations/volumes/restore-control.ts';
 import { adoptCopyRule, replicateVolumeRule } from '../../../../manager/rules/mirrors/mirror-rules.ts';
 import { replaceFolderRule } from '../../../../manager/rules/volumes/volume-data-rules.ts';
 import { beginHold } from '../../../../manager/rules/volumes/volume-holds.ts';
+import { systemClock, systemRandom } from '../../../../platform/system-clock.ts';
+import { volumeMovesMethods } from '../../../../proto/services.ts';
+import { piecesOf } from '../../../../proto/tunnel-frames.ts';
 import { LOCAL_CALL } from '../../../samples/call.ts';
 import { APART, NAME, openProtected } from './mirrored-swarm.ts';
 
@@ -60,6 +64,26 @@ describe('an abandoned copy', () => {
 
     await assert.rejects(control.replaceVolume(adoption, LOCAL_CALL).next(), refusal);
     await assert.rejects(control.restoreSnapshot(restore, LOCAL_CALL).next(), refusal);
+  });
+
+  it('is not adopted after the replication, when only its node can tell what it is', async () => {
+    const { abandoned, store, setNode, keepOneCopy, volume } = await openAdopted();
+    await keepOneCopy();
+    await setNode('a', {});
+    const answer = { identity: abandoned.plan.id, former: '', isMirrorCopy: true };
+    const open = async function* () {
+      yield* piecesOf(volumeMovesMethods.identifyVolume.response.encode(answer));
+    };
+    const stopServices = async ({ id }: { id: string }) => {
+      await store.update((view) => beginHold(view, NAME, id, '', 0));
+      return async () => undefined;
+    };
+    const leading = () => ({ tunnels: { open, view: store.view }, volumes: { holds: { stopServices } } });
+    const control = restoreControl({ store, leading, clock: systemClock, random: systemRandom } as never);
+    const adoption = { name: NAME, node: 'a', content: 'existing', stop: true } as const;
+
+    await assert.rejects(Readable.from(control.replaceVolume(adoption, LOCAL_CALL)).toArray(), refusal);
+    assert.equal(volume().nodeId, 'b');
   });
 
   for (const hasEnded of [false, true]) {
