@@ -29,6 +29,7 @@ interface Row {
   readonly mayFail?: Attempt['kind'];
   /** The share of requests that may fail, because TCP itself needs more than their time for some. */
   readonly lostShare?: number;
+  readonly timeoutMs?: number;
 }
 
 async function freezeTask(cluster: TestCluster): Promise<void> {
@@ -90,7 +91,8 @@ const ROWS: Readonly<Record<string, Row>> = {
     message: /h3/,
   },
   'frozen-task': { kind: 'traffic', cause: freezeTask, message: /web/, mayFail: 'port' },
-  'loss-2': { kind: 'harmless', cause: losePackets(2) },
+  // After a lost SYN, TCP waits 3 s for the next lost packet.
+  'loss-2': { kind: 'harmless', cause: losePackets(2), timeoutMs: 15_000 },
   'loss-10': { kind: 'harmless', cause: losePackets(10), lostShare: 0.01 },
   'delay-80': { kind: 'harmless', cause: ({ name }) => delayHost(name, 'h5', 80) },
   'delay-320': { kind: 'harmless', cause: ({ name }) => delayHost(name, 'h5', 320) },
@@ -116,9 +118,11 @@ function judge(row: Row, { attempts, messages }: Scene, faultAtMs: number): read
     const failed = all.filter(({ isGood }) => !isGood);
     const slow = all.filter(({ isGood, tookMs }) => isGood && tookMs > SLOW_MS);
     console.log(`  ${kind}: of ${all.length}, ${failed.length} failed and ${slow.length} were slow`);
-    const seconds = failed.slice(0, 10).map(({ atMs }) => Math.round((atMs - faultAtMs) / 1_000));
+    const times = failed
+      .slice(0, 10)
+      .map(({ atMs, tookMs }) => `${Math.round((atMs - faultAtMs) / 1_000)} s (it took ${tookMs} ms)`);
     if (failed.length > all.length * (row.lostShare ?? 0) && kind !== row.mayFail)
-      problems.push(`${kind} failed after ${seconds.join(', ')} s`);
+      problems.push(`${kind} failed after ${times.join(', ')}`);
   }
   const texts = messages.map(({ name, summary }) => `${name}: ${summary}`);
   for (const text of texts) console.log(`  ${text}`);
@@ -130,7 +134,7 @@ function judge(row: Row, { attempts, messages }: Scene, faultAtMs: number): read
 async function runRow(row: Row, durationMs: number): Promise<readonly string[]> {
   const cluster = await bringUp('half', { managers: 3, workers: 2, hasDisks: true });
   try {
-    const scene = await startScene(cluster);
+    const scene = await startScene(cluster, row.timeoutMs);
     const [elections, containers] = [await countElections(cluster), await containersOf(cluster)];
     const faultAtMs = Date.now();
     await Promise.all([row.cause(cluster, faultAtMs + durationMs), pause(durationMs)]).finally(scene.stop);

@@ -9,6 +9,7 @@ import type { Attempt, Message } from './visitor.ts';
 
 const VISITOR = fileURLToPath(new URL('./visitor.js', import.meta.url));
 const CHANGE_PAUSE_MS = 2_000;
+const REQUEST_TIMEOUT_MS = 4_000;
 const APP = `mkdir -p /app/cgi-bin; cat > /app/cgi-bin/db << 'END'
 #!/bin/busybox sh
 busybox wget -qO /dev/null http://db:8080/ && code=200 || code=502
@@ -27,7 +28,7 @@ function addressOf({ state }: TestCluster, name: string): string {
 }
 
 /** The last host has the database, and the one before it has the application and gets the requests. */
-export async function startScene(cluster: TestCluster): Promise<Scene> {
+export async function startScene(cluster: TestCluster, timeoutMs = REQUEST_TIMEOUT_MS): Promise<Scene> {
   const [front = '', back = ''] = cluster.hosts.slice(-2);
   const run = (line: string, ...more: string[]) => requireSkep(cluster, 'h1', ...line.split(' '), ...more);
   const create = 'service create -q --update-monitor 1ms --network inner --name';
@@ -50,6 +51,7 @@ export async function startScene(cluster: TestCluster): Promise<Scene> {
     process.execPath,
     VISITOR,
     addressOf(cluster, front),
+    String(timeoutMs),
   ]);
   createInterface(visitor.stdout ?? assert.fail()).on('line', (line) => {
     const event: Attempt | Message = JSON.parse(line);

@@ -1,10 +1,9 @@
-// Runs on the host `client`: visitor ADDRESS. Sends five requests a second of each kind, each on a new connection, and
-// receives the alerts at port 9000. Prints each result and alert as a line of JSON.
+// Runs on the host `client`: visitor ADDRESS TIMEOUT_MS. Sends five requests a second of each kind, each on a new
+// connection, and receives the alerts at port 9000. Prints each result and alert as a line of JSON.
 import { createServer, get } from 'node:http';
 import { text } from 'node:stream/consumers';
 
 const PAUSE_MS = 200;
-const TIMEOUT_MS = 4_000;
 const TARGETS = {
   domain: { port: 80, headers: { host: 'web.test' } },
   port: { port: 8080 },
@@ -33,7 +32,7 @@ function send(kind: keyof typeof TARGETS): void {
     ...TARGETS[kind],
     host: process.argv[2],
     agent: false,
-    signal: AbortSignal.timeout(TIMEOUT_MS),
+    signal: AbortSignal.timeout(Number(process.argv[3])),
   };
   get(options, (response) => {
     response.on('error', () => undefined).resume();
