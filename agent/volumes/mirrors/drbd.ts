@@ -51,6 +51,10 @@ exit 1`;
 
 const IS_UNSHARED = `! grep -q ' cs:' /proc/drbd || [ "$(cat /sys/module/drbd/parameters/usermode_helper)" = "$handler" ]`;
 
+/** Before Linux 6.1, a loop device with direct I/O may ignore that its file is synchronous. */
+const IS_RECENT = "! uname -r | grep -Eq '^([1-5]|6[.]0)[.-]'";
+const OLD_KERNEL = 'its kernel is older than Linux 6.1; on Ubuntu 22.04, install linux-generic-hwe-22.04';
+
 /** Prints why the machine cannot have copies. */
 const CHECK = `refuse() { echo "$1"; exit; }
 for need in drbdsetup:drbd-utils drbdmeta:drbd-utils mkfs.ext4:e2fsprogs resize2fs:e2fsprogs rsync:rsync losetup:mount; do
@@ -59,10 +63,16 @@ done
 [ -e /proc/drbd ] || modprobe drbd 2>/dev/null ||
   refuse "its kernel lacks the module drbd, which Debian has in linux-image and Ubuntu in linux-modules-extra-$(uname -r)"
 grep -q '^version: 8[.]4[.]' /proc/drbd || refuse 'its module drbd is not version 8.4; remove the package drbd-dkms'
+${IS_RECENT} || refuse '${OLD_KERNEL}'
+type=$(stat -f -c %T "\${handler%/*}" 2>/dev/null || stat -f -c %T "\${handler%/*/*}/") ||
+  refuse 'its folder of volumes cannot be read'
+case $type in ext2/ext3 | xfs | btrfs) ;; *) refuse "its volumes are on $type, but copies need ext4, XFS or Btrfs" ;; esac
 [ \${#handler} -lt 80 ] || refuse "the path $handler is too long for DRBD; use a shorter --data-root"
 ${IS_UNSHARED} || refuse 'another program uses DRBD on it'`;
 
 const ALLOCATE = `umask 077; mkdir -p "$folder"
+# Btrfs would need new room for each write.
+chattr +C "$folder" 2>/dev/null || true
 have=$(stat -c %s "$folder/data.img" 2>/dev/null || echo 0)
 free=$(($(stat -f -c '%a * %S' "$folder")))
 if [ "$have" -lt "$size" ] && [ $((size - have + spare)) -gt "$free" ]; then
@@ -74,6 +84,7 @@ sync "$folder/meta.img" "$folder/data.img"
 for loop in $(loops meta.img) $(loops data.img); do losetup --set-capacity "$loop"; done`;
 
 const ATTACH = `${IS_UNSHARED} || { echo 'another program uses DRBD' >&2; exit 1; }
+${IS_RECENT} || { echo '${OLD_KERNEL}' >&2; exit 1; }
 rm -f "$run/trusted" "$run/link"
 if [ "$(cat "$handler" 2>/dev/null)" != "$handler_text" ]; then
   echo "$handler_text" >"$handler.new"; chmod 700 "$handler.new"; mv "$handler.new" "$handler"
@@ -81,9 +92,12 @@ fi
 "$handler" check
 printf %s "$handler" >/sys/module/drbd/parameters/usermode_helper
 for module in loop crc32c_generic; do modprobe $module 2>/dev/null || true; done
-data=$(open_loop data.img)
+# With smaller sectors than the disk has, there would be no direct I/O. Both copies need the same size.
+data=$(open_loop data.img --sector-size=4096)
 meta=$(open_loop meta.img)
-# A discard, as by fstrim, would give away the room of the file.
+# Each write is durable when it ends, because the mount sends no flushes.
+chattr +S "$folder/data.img"
+# A discard, as by fstrim, would give away the room of the file. Without discards, zeros are ordinary writes too.
 echo 0 >"/sys/block/\${data#/dev/}/queue/discard_max_bytes"
 drbdmeta "$minor" v08 "$meta" flex-external apply-al
 drbdsetup new-resource "$resource"
@@ -159,8 +173,9 @@ for loop in $(loops data.img) $(loops meta.img); do losetup --detach "$loop"; do
 nft "add table inet $table; delete table inet $table"
 rm -f "$run/trusted" "$run/link"`;
 
+/** DRBD never ends an empty flush that is under way when the device freezes, and only a reboot frees its program. */
 const MOUNT = `mkdir -p "$folder/mount"
-is_mounted || mount -t ext4 -o nodiscard,noinit_itable,errors=remount-ro "/dev/drbd$minor" "$folder/mount"`;
+is_mounted || mount -t ext4 -o barrier=0,nodiscard,noinit_itable,errors=remount-ro "/dev/drbd$minor" "$folder/mount"`;
 
 /** Containers get a subfolder, because databases refuse a folder with lost+found. */
 const FORMAT = `is_mounted || mkfs.ext4 -q -F -b 4096 -m 0 -E nodiscard,lazy_journal_init "/dev/drbd$minor"
@@ -198,7 +213,7 @@ const FUNCTIONS = `has() { grep -Eq "^ *$minor:.* $1" /proc/drbd 2>/dev/null; }
 is_mounted() { grep -q " ${DRBD_MAJOR}:$minor / " /proc/self/mountinfo; }
 loops() { losetup --noheadings --output NAME --associated "$folder/$1"; }
 open_loop() {
-  loop=$(losetup --find --show --nooverlap "$folder/$1")
+  loop=$(losetup --find --show --nooverlap $2 "$folder/$1")
   losetup --direct-io=on "$loop" 2>/dev/null || true
   echo "$loop"
 }`;

@@ -43,7 +43,7 @@ async function until(bench: Bench, check: () => Promise<void>): Promise<void> {
   }
 }
 
-function shows(bench: Bench, { drbd }: Side, expected: Partial<MirrorDevice>): Promise<void> {
+export function shows(bench: Bench, { drbd }: Side, expected: Partial<MirrorDevice>): Promise<void> {
   return until(bench, async () => {
     const { device } = await drbd.look(COPY);
     assert.deepEqual(device, { ...device, ...expected });
@@ -63,7 +63,7 @@ function linkOf(side: Side, peer: Side) {
   return { address: side.address, peerAddress: peer.address, port: 7700, secret: 'honey' };
 }
 
-async function connect(bench: Bench, disk: MirrorDevice['disk'] = 'up-to-date'): Promise<void> {
+export async function connect(bench: Bench, disk: MirrorDevice['disk'] = 'up-to-date'): Promise<void> {
   const { primary, secondary } = bench;
   for (const [side, peer] of [
     [primary, secondary],
@@ -77,7 +77,7 @@ async function connect(bench: Bench, disk: MirrorDevice['disk'] = 'up-to-date'):
     await shows(bench, side, { connection: 'connected', disk, peerDisk: disk });
 }
 
-async function swap(bench: Bench, how: 'in-sync' | 'alone'): Promise<void> {
+export async function swap(bench: Bench, how: 'in-sync' | 'alone'): Promise<void> {
   const { primary, secondary } = bench;
   if (how === 'in-sync') await primary.drbd.demote(COPY).then(() => secondary.drbd.promote(COPY));
   else {
@@ -97,7 +97,7 @@ async function cutDuringWrite(bench: Bench, row: number): Promise<void> {
   assert.equal(await bench.primary.isAcknowledged(row), false);
 }
 
-async function goOnAlone({ primary }: Bench): Promise<void> {
+export async function goOnAlone({ primary }: Bench): Promise<void> {
   await primary.drbd.disconnect(COPY);
   await primary.drbd.thaw(COPY);
 }

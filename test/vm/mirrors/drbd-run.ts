@@ -9,11 +9,23 @@ import { after, before, describe, it } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
 import { createDrbd } from '../../../agent/volumes/mirrors/drbd.ts';
 import { eventually } from '../../harness/eventually.ts';
-import { addCases, type Bench, COPY, type Side, setUp, WRITER } from '../../sim/drbd/cases.ts';
+import {
+  addCases,
+  type Bench,
+  COPY,
+  connect,
+  goOnAlone,
+  type Side,
+  setUp,
+  shows,
+  swap,
+  WRITER,
+} from '../../sim/drbd/cases.ts';
 import { bootPair, buildSystem, type Guest } from './guest.ts';
 
 const FOLDER = `/mirrors/${COPY.id}`;
 const FILE = `${FOLDER}/mount/data/rows`;
+const WRITES = 50;
 const isSmall = process.argv.includes('--small');
 
 /** Each row is one block of a file, written past the cache, so that it is one request to the device. */
@@ -78,6 +90,40 @@ describe('real DRBD', () => {
   });
 
   addCases(() => bench, isSmall ? 1 : undefined);
+
+  it('has each write on its disk when it ends', async () => {
+    for (let turn = 0; turn < guests.length; turn++) {
+      await swap(bench, 'in-sync');
+      const { sh } = guestOf(bench.primary);
+      const countFlushes = async () => Number((await sh('cat /sys/block/vda/stat')).split(/ +/)[15]);
+      const before = await countFlushes();
+      await sh(`dd if=/dev/zero of=${FILE} bs=4k count=${WRITES} conv=notrunc oflag=direct`);
+      const flushes = (await countFlushes()) - before;
+      assert.ok(flushes >= WRITES, `the disk got ${flushes} flushes`);
+      const modes = await sh(
+        `losetup --noheadings --raw --output DIO,LOG-SEC --associated ${FOLDER}/data.img`,
+      );
+      assert.equal(modes, '1 4096');
+    }
+  });
+
+  it('ends each fsync that is under way when it freezes', async () => {
+    for (let turn = 0; turn < guests.length; turn++) {
+      await swap(bench, 'in-sync');
+      const { sh } = guestOf(bench.primary);
+      await sh(`mkdir -p /run/syncing; : >/run/busy; files=$(yes ${FILE} | head -n 500)
+        for one in $(seq 8); do
+          : >/run/syncing/$one
+          (while [ -e /run/busy ]; do sync -d $files; done; rm /run/syncing/$one) >/dev/null 2>&1 &
+        done; sleep 2`);
+      await bench.secondary.drbd.disconnect(COPY);
+      await shows(bench, bench.primary, { isFrozen: true });
+      await goOnAlone(bench);
+      await sh('rm /run/busy');
+      await eventually('the programs end', async () => (await sh('ls /run/syncing')) === '');
+      await connect(bench);
+    }
+  });
 
   it('grows while it is mounted', async () => {
     const sizeBytes = 128 * 1024 ** 2;
