@@ -131,7 +131,7 @@ function changeWhileConnecting(
   if (isEqual && phase !== 'in-sync' && isSound(lastReportOf(mirror, secondary)))
     return { phase: 'in-sync', isAdopted: false };
   if (phase === 'new' || !isSound(own)) return undefined;
-  if (isReplacing) return { survivorId: primary.id };
+  if (isReplacing || peerDisk === 'diskless') return { survivorId: primary.id };
   if (hasPeer(own.device)) return phase === 'in-sync' && !isEqual ? { phase: 'catching-up' } : undefined;
   const isExpected =
     phase === 'catching-up' &&

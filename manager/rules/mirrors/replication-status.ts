@@ -37,6 +37,7 @@ function whyBehind(view: StoreView, { mirror }: MirroredVolume, secondary: Mirro
   if (isInDoubt(mirror)) return 'the managers have gone back to an older state than its nodes may know';
   const host = hostOf(view, secondary);
   if (!hasPeer(own?.device)) return `connecting to ${host} on TCP port ${port}`;
+  if (own?.device?.peerDisk === 'diskless') return `the disk of ${host} has failed`;
   if (phase === 'in-sync' && isSound(own) && isSound(other)) return undefined;
   const percent = own?.device?.syncedPercent;
   return `${host} is catching up${percent === undefined ? '' : `, ${percent}%`}`;

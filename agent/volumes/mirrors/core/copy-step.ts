@@ -106,19 +106,28 @@ export function mayCreate({ phase, primary }: MirrorPlan, copyId: string): boole
   return phase === 'new' || (phase === 'alone' && primary.id !== copyId);
 }
 
+/**
+ * A primary works with the disk of its peer. A secondary lets its primary leave first: if it returned to a frozen one,
+ * DRBD would never end the writes that were under way without it.
+ */
+function staysWithoutDisk({ role, peerRole, peerDisk }: MirrorDevice): boolean {
+  return peerDisk === 'up-to-date' && (role === 'primary' || peerRole === 'primary');
+}
+
 function stepOfPlan({ copyId, plan, details }: MirrorOrder, facts: CopyFacts): DeviceStep | undefined {
   const { device, isTrusted } = facts;
   const isPrimary = plan.primary.id === copyId;
   if (facts.fileBytes === 0) return mayCreate(plan, copyId) ? 'create' : undefined;
   if (device === undefined) return 'attach';
   if (device.role === 'primary' && !isPrimary) return 'evict';
-  if (device.disk === 'diskless')
-    return device.role === 'primary' && device.peerDisk === 'up-to-date' ? undefined : 'evict';
+  if (device.disk === 'diskless') return staysWithoutDisk(device) ? undefined : 'evict';
   const link = plan.phase === 'alone' || plan.survivorId === copyId ? undefined : details?.link;
   if (device.connection !== 'standalone' && (link === undefined || linkText(link) !== facts.link))
     return 'disconnect';
   if (plan.phase === 'alone') return isPrimary ? stepAlone(plan, device, isTrusted) : undefined;
-  if (device.connection === 'standalone') return link && 'connect';
+  // The order to go on alone may have been withdrawn for a moment, and a thaw is safe where a connection is not.
+  const awaitsThaw = device.isFrozen && device.disk === 'up-to-date' && isTrusted;
+  if (device.connection === 'standalone') return awaitsThaw ? undefined : link && 'connect';
   if (!isTrusted && hasMetPeer(device) && !awaitsVerify(plan, copyId, facts)) return 'trust';
   return isPrimary ? stepOfPrimary(plan, device) : undefined;
 }
@@ -126,7 +135,7 @@ function stepOfPlan({ copyId, plan, details }: MirrorOrder, facts: CopyFacts): D
 /** A swarm whose state was restored may not know a mirror that is in use. Nothing that still works is ended. */
 function stepOfUnknown({ device, isInUse }: CopyFacts): DeviceStep | undefined {
   if (device === undefined) return 'attach';
-  if (device.isFrozen || device.disk === 'diskless') return 'evict';
+  if (device.isFrozen || (device.disk === 'diskless' && !staysWithoutDisk(device))) return 'evict';
   if (isInUse || device.role === 'primary' || device.peerRole === 'primary') return undefined;
   return device.disk === 'inconsistent' ? 'delete' : 'export';
 }

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
+import { nextDeviceStep } from '../../../../agent/volumes/mirrors/core/copy-step.ts';
 import { type MirrorsOptions, startMirrors } from '../../../../agent/volumes/mirrors/mirrors.ts';
 import type { HeldCopy } from '../../../../proto/messages.ts';
 import { steppedClock } from '../../../harness/stepped-clock.ts';
@@ -81,6 +82,28 @@ for (const [work, disk, orders] of [
     assert.equal((await after(100)).report?.isHanging, true);
   });
 }
+
+it('keeps a secondary without a disk connected until its primary has left', () => {
+  const stepsWith = (peer: object) => {
+    const facts = { fileBytes: 1, device: { role: 'secondary', disk: 'diskless', ...peer } };
+    return ['follow', 'export'].map((action) =>
+      nextDeviceStep({ ...order({}, 'other'), action } as never, facts as never),
+    );
+  };
+  assert.deepEqual(stepsWith({ peerRole: 'primary', peerDisk: 'up-to-date' }), [undefined, undefined]);
+  assert.deepEqual(stepsWith({ peerRole: 'unknown', peerDisk: 'unknown' }), ['evict', 'evict']);
+});
+
+it('connects a frozen primary again only if it cannot go on alone', () => {
+  const device = { connection: 'standalone', role: 'primary', disk: 'up-to-date', isFrozen: true };
+  const withLink = { ...order(), details: { link: {} } };
+  assert.deepEqual(
+    [true, false].map((isTrusted) =>
+      nextDeviceStep(withLink as never, { fileBytes: 1, device, isTrusted } as never),
+    ),
+    [undefined, 'connect'],
+  );
+});
 
 it('tells of a plan that a slow disk is storing, but follows it only afterwards', async () => {
   const writes: (() => void)[] = [];

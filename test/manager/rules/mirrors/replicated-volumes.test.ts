@@ -126,6 +126,12 @@ describe('a replicated volume', () => {
     assert.equal(orderFor('b', old)?.action, 'discard');
   });
 
+  it('lets its primary leave a secondary that has no disk', async () => {
+    const { tell, plan, status } = await openProtected();
+    await tell('a', { peerDisk: 'diskless' });
+    assert.deepEqual([plan().survivorId, status().state], [plan().primary.id, 'unprotected']);
+  });
+
   it('waits for a user if its only copy has rebooted, and then keeps the other one', async () => {
     const { setNode, tell, decide, status, problems, store, context, nodeOf, volume, held, orderFor } =
       await openProtected();
