@@ -43,12 +43,6 @@ const BUSY_WAIT_SECONDS = 10;
 const DRBD_MAJOR = 147;
 const MEBIBYTE = 1024 ** 2;
 
-/** The kernel asks this program whether a primary may write without its peer. Exit code 4 says yes. */
-const HANDLER = `#!/bin/sh
-[ "$1" = fence-peer ] || exit 0
-[ -e "${RUN_FOLDER}/$2/alone" ] && exit 4
-exit 1`;
-
 const IS_UNSHARED = `! grep -q ' cs:' /proc/drbd || [ "$(cat /sys/module/drbd/parameters/usermode_helper)" = "$handler" ]`;
 
 /** Before Linux 6.1, a loop device with direct I/O may ignore that its file is synchronous. */
@@ -86,6 +80,7 @@ for loop in $(loops meta.img) $(loops data.img); do losetup --set-capacity "$loo
 const ATTACH = `${IS_UNSHARED} || { echo 'another program uses DRBD' >&2; exit 1; }
 ${IS_RECENT} || { echo '${OLD_KERNEL}' >&2; exit 1; }
 rm -f "$run/trusted" "$run/link"
+echo "$minor" >"$run/minor"
 if [ "$(cat "$handler" 2>/dev/null)" != "$handler_text" ]; then
   echo "$handler_text" >"$handler.new"; chmod 700 "$handler.new"; mv "$handler.new" "$handler"
 fi
@@ -217,6 +212,28 @@ open_loop() {
   losetup --direct-io=on "$loop" 2>/dev/null || true
   echo "$loop"
 }`;
+
+const HAS_REQUESTS = `grep -A 1 "^ *$minor: cs:" /proc/drbd | grep -q ' ap:[1-9]'`;
+/** The second field names the generation at which the peer has stayed behind, and is zero if it has not. */
+const IS_AHEAD = `drbdsetup get-gi "$minor" | grep -Eq '^[0-9A-F]+:0*[1-9A-F]'`;
+
+/**
+ * The kernel asks this program whether a primary may write without its peer. Exit code 4 says yes. A frozen primary
+ * that is ahead and has requests under way stops calling its peer. They may be writes for its own disk alone, which DRBD
+ * would never end if the two met.
+ */
+const HANDLER = `#!/bin/sh
+[ "$1" = fence-peer ] || exit 0
+run=${RUN_FOLDER}/$2
+[ -e "$run/alone" ] && exit 4
+exec </dev/null >/dev/null 2>&1
+${FUNCTIONS}
+(
+  set -e; flock 9; minor=$(cat "$run/minor")
+  has 'ro:Primary/.* ds:[^ ]+ . s' && ${HAS_REQUESTS} && ${IS_AHEAD} || exit
+  ${DISCONNECT}
+) 9>"$run/lock" &
+exit 1`;
 
 /** A command of a killed daemon may still run. Each one that changes the state of the device waits for it. */
 const LOCK = 'mkdir -p "$run"; exec 9>"$run/lock"; flock 9; rm -f "$run/alone"';

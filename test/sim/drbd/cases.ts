@@ -59,7 +59,7 @@ async function commit(bench: Bench, row: number): Promise<void> {
   await acknowledges(bench, bench.primary, row);
 }
 
-function linkOf(side: Side, peer: Side) {
+export function linkOf(side: Side, peer: Side) {
   return { address: side.address, peerAddress: peer.address, port: 7700, secret: 'honey' };
 }
 
@@ -164,6 +164,18 @@ const CASES: Readonly<Record<string, (bench: Bench) => Promise<void>>> = {
     await swap(bench, 'in-sync');
     assert.ok(await bench.primary.has(5));
   },
+  async 'a frozen primary goes on by itself when its peer has rebooted'(bench) {
+    const { primary, secondary } = bench;
+    await cutDuringWrite(bench, 19);
+    await secondary.cyclePower();
+    await bench.setCut(false);
+    await secondary.drbd.attach(COPY);
+    await secondary.drbd.connect(COPY, linkOf(secondary, primary), false);
+    await shows(bench, primary, { connection: 'connected', peerDisk: 'up-to-date', isFrozen: false });
+    await acknowledges(bench, primary, 19);
+    await swap(bench, 'in-sync');
+    assert.ok(await secondary.has(19));
+  },
   async 'a thawed primary writes alone, while its peer still calls itself up to date'(bench) {
     await cutDuringWrite(bench, 6);
     await goOnAlone(bench);
@@ -179,7 +191,7 @@ const CASES: Readonly<Record<string, (bench: Bench) => Promise<void>>> = {
     await commit(bench, 7);
     await shows(bench, bench.primary, { peerDisk: 'diskless', isFrozen: false });
     await bench.secondary.drbd.evict(COPY, []);
-    await shows(bench, bench.primary, { connection: 'connecting', isFrozen: true });
+    await shows(bench, bench.primary, { isFrozen: true });
     await goOnAlone(bench);
     await bench.secondary.setDiskFailed(false);
     await bench.secondary.drbd.attach(COPY);

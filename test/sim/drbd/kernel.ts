@@ -1,5 +1,6 @@
 // A model of DRBD 8.4 in the kernels of several machines. cases.ts keeps it equal to the real one.
 
+import assert from 'node:assert/strict';
 import type { MirrorDevice } from '../../../lib/domain/objects.ts';
 import type { MirrorLink } from '../../../proto/messages.ts';
 
@@ -22,6 +23,8 @@ interface Write {
   readonly row: number;
   readonly acknowledge: () => void;
   isOnOwnDisk: boolean;
+  /** It was under way when a primary that is ahead froze. */
+  hangsOnResend: boolean;
 }
 
 export interface Device {
@@ -129,7 +132,7 @@ export function flush(device: Device): void {
 
 export function writeRow(device: Device, row: number, acknowledge: () => void): void {
   if (!device.isMounted || device.kernel.isPaused) return;
-  device.waiting.push({ row, acknowledge, isOnOwnDisk: false });
+  device.waiting.push({ row, acknowledge, isOnOwnDisk: false, hangsOnResend: false });
   flush(device);
 }
 
@@ -145,6 +148,11 @@ export function losePeer(device: Device): void {
   if (device.peerDisk !== 'inconsistent') device.peerDisk = 'unknown';
   if (device.role !== 'primary') return;
   device.isFrozen = device.peerDisk === 'unknown' || device.disk === 'diskless';
+  if (device.isFrozen && device.disk !== 'diskless' && device.backing.isAhead) {
+    for (const write of device.waiting) write.hangsOnResend = true;
+    // This is the work of Skep's handler.
+    if (device.waiting.length > 0) device.link = undefined;
+  }
   flush(device);
 }
 
@@ -178,6 +186,10 @@ function meet(one: Device, other: Device): void {
     for (const device of pair) device.link = undefined;
     return;
   }
+  assert.ok(
+    !pair.some(({ isFrozen, waiting }) => isFrozen && waiting.some((write) => write.hangsOnResend)),
+    'a frozen primary has met its peer, and DRBD never ends its writes',
+  );
   for (const device of pair) {
     Object.assign(device, { peer: device === one ? other : one, isSyncing: target !== undefined });
     Object.assign(device, { isFrozen: false, discardsOwnData: false });

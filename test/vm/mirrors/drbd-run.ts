@@ -15,6 +15,7 @@ import {
   COPY,
   connect,
   goOnAlone,
+  linkOf,
   type Side,
   setUp,
   shows,
@@ -26,6 +27,8 @@ import { bootPair, buildSystem, type Guest } from './guest.ts';
 const FOLDER = `/mirrors/${COPY.id}`;
 const FILE = `${FOLDER}/mount/data/rows`;
 const WRITES = 50;
+/** Two kernels that call each other have met after this time. */
+const RECONNECT_MS = 15_000;
 const isSmall = process.argv.includes('--small');
 
 /** Each row is one block of a file, written past the cache, so that it is one request to the device. */
@@ -53,6 +56,12 @@ function sideOf(guest: Guest): Side {
     },
     setPaused: (isPaused) => (isPaused ? guest.freeze() : guest.wake()),
   };
+}
+
+/** Sets how many bytes the container `WRITER` may write to the disk of the copy in a second. */
+function limitWrites({ sh }: Guest, limit: string): Promise<unknown> {
+  return sh(`cd /sys/fs/cgroup; echo +io >cgroup.subtree_control; mkdir -p ${WRITER}
+    echo $(losetup --noheadings --output MAJ:MIN --associated ${FOLDER}/data.img) wbps=${limit} >${WRITER}/io.max`);
 }
 
 describe('real DRBD', () => {
@@ -121,6 +130,32 @@ describe('real DRBD', () => {
       await goOnAlone(bench);
       await sh('rm /run/busy');
       await eventually('the programs end', async () => (await sh('ls /run/syncing')) === '');
+      await connect(bench);
+    }
+  });
+
+  it('ends a write that waits for its own disk while a peer without one leaves and returns', async () => {
+    for (let turn = 0; turn < guests.length; turn++) {
+      await swap(bench, 'in-sync');
+      const { primary, secondary } = bench;
+      const { sh } = guestOf(primary);
+      const row = 17 + turn;
+      await secondary.setDiskFailed(true);
+      await sh(`mount -o remount,lazytime ${FOLDER}/mount
+        dd if=/dev/zero of=${FILE} bs=4k count=20 conv=notrunc,fsync oflag=direct`);
+      await shows(bench, primary, { peerDisk: 'diskless' });
+      await limitWrites(guestOf(primary), '2');
+      await primary.write(row);
+      await eventually('the disk has got the write', async () => /lo:1/.test(await sh('cat /proc/drbd')));
+      await secondary.drbd.evict(COPY, []);
+      await shows(bench, primary, { isFrozen: true });
+      await limitWrites(guestOf(primary), 'max');
+      await secondary.setDiskFailed(false);
+      await secondary.drbd.attach(COPY);
+      await secondary.drbd.connect(COPY, linkOf(secondary, primary), true);
+      await setTimeout(RECONNECT_MS);
+      await goOnAlone(bench);
+      await eventually('the write ends', () => primary.isAcknowledged(row));
       await connect(bench);
     }
   });

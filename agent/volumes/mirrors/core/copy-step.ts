@@ -106,10 +106,7 @@ export function mayCreate({ phase, primary }: MirrorPlan, copyId: string): boole
   return phase === 'new' || (phase === 'alone' && primary.id !== copyId);
 }
 
-/**
- * A primary works with the disk of its peer. A secondary lets its primary leave first: if it returned to a frozen one,
- * DRBD would never end the writes that were under way without it.
- */
+/** A primary works with the disk of its peer. A secondary lets its primary leave first, which would otherwise freeze. */
 function staysWithoutDisk({ role, peerRole, peerDisk }: MirrorDevice): boolean {
   return peerDisk === 'up-to-date' && (role === 'primary' || peerRole === 'primary');
 }
