@@ -1,4 +1,4 @@
 require('./needs-node.cjs');
-// Node stores the compiled code for the next start from version 22.8 on. The package of 0.1.0 fails to install
+// Node stores the compiled code for the next start. The package of 0.1.0 fails to install
 // over a folder with `.compiled` in its name.
-require('node:module').enableCompileCache?.(`${__dirname}/../dist/.code-cache`);
+require('node:module').enableCompileCache(`${__dirname}/../dist/.code-cache`);

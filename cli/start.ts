@@ -1,6 +1,6 @@
 // Starts the CLI from the bundles that cli/bundle creates, because loading the modules one by one takes longer than
 // most commands. The code that V8 compiles for a bundle is cached after the first command that needs it. Node's own
-// compile cache (22 and later) is not used, because it omits functions that are compiled on their first call.
+// compile cache is not used, because it omits functions that are compiled on their first call.
 import { readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { pathToFileURL } from 'node:url';
 import { Script } from 'node:vm';

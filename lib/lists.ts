@@ -44,18 +44,6 @@ export function listDifference<T extends object>(
   return { removed, added };
 }
 
-/** Like `Map.groupBy`, which Node.js 20 does not have. */
-export function groupBy<Item, Key>(items: Iterable<Item>, keyOf: (item: Item) => Key): Map<Key, Item[]> {
-  const groups = new Map<Key, Item[]>();
-  for (const item of items) {
-    const key = keyOf(item);
-    const group = groups.get(key);
-    if (group === undefined) groups.set(key, [item]);
-    else group.push(item);
-  }
-  return groups;
-}
-
 /** A map with a short list of unique values for each key. A key is deleted with its last value. */
 export type Multimap<K, V> = Map<K, readonly V[]>;
 

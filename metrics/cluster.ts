@@ -9,7 +9,6 @@ import {
   type Task,
   type TaskState,
 } from '../lib/domain/objects.ts';
-import { groupBy } from '../lib/lists.ts';
 import { ENCRYPTION_STAGES, type EncryptionStage } from '../lib/network/node-encryption.ts';
 import type { Distribution } from '../lib/time/histogram.ts';
 import { each, type Family, type FamilyDefinition, single } from './family.ts';
@@ -294,7 +293,7 @@ export function clusterFamilies(facts: ClusterFacts): readonly Family[] {
     // Two nodes can have the same name, but no two samples the same labels.
     each(
       PROBLEMS,
-      [...groupBy(facts.problems, (problem) => labelsOf(problem).join()).values()],
+      [...Map.groupBy(facts.problems, (problem) => labelsOf(problem).join()).values()],
       ([first]) => ({
         labels: first === undefined ? [] : labelsOf(first),
         value: 1,

@@ -78,7 +78,7 @@ write_copyright() {
 # Creates all files for one architecture in $root.
 lay_out() {
   cp -a "$common" "$root"
-  node=$(echo "$fetched/node-linux-$1"-*)
+  node=$fetched/$(sed -n "s/.* \(node-linux-$1-.*\)[.]tgz$/\1/p" packaging/node.sha256)
   cp "$node/bin/node" "$root/usr/lib/skep/bin/node"
   rm -r "$root/usr/lib/skep/build"
   mkdir "$root/usr/lib/skep/build"

@@ -76,14 +76,7 @@ export interface UpOptions extends ConfigOptions {
 
 /** Powered off, daemon killed, daemon paused, network cut in both directions, in one or for some packets, disk frozen. */
 export type HostFault =
-  | 'stopped'
-  | 'killed'
-  | 'paused'
-  | 'cut'
-  | 'cut inbound'
-  | 'cut outbound'
-  | 'cut partly'
-  | 'frozen';
+  'stopped' | 'killed' | 'paused' | 'cut' | 'cut inbound' | 'cut outbound' | 'cut partly' | 'frozen';
 
 export interface HostState {
   readonly host: string;
@@ -409,7 +402,7 @@ async function requireDaemon(name: string, host: string): Promise<number> {
 async function killUntilGone(name: string, host: string): Promise<void> {
   const hierarchies = await readHierarchies();
   const deadlineMs = Date.now() + DEATH_TIMEOUT_MS;
-  for (let checksWithoutDaemon = 0; checksWithoutDaemon < CHECKS_WITHOUT_DAEMON; ) {
+  for (let checksWithoutDaemon = 0; checksWithoutDaemon < CHECKS_WITHOUT_DAEMON;) {
     const { daemon } = await inspectHost(hierarchies, hostPaths(name, host));
     checksWithoutDaemon = daemon === undefined ? checksWithoutDaemon + 1 : 0;
     if (daemon !== undefined) signalQuietly(daemon.pid, 'SIGKILL');

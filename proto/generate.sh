@@ -11,7 +11,7 @@ is_stale() {
 }
 
 if is_stale generated/calls.ts generate.sh generator/*.ts ./*.proto ../lib/domain/*.ts; then
-  TSX_DISABLE_CACHE=1 node --import tsx generator/main.ts
+  node generator/main.ts
 fi
 if is_stale generated/skep.js generate.sh ./*.proto; then
   # Without the import of the option, which would add the codecs of descriptor.proto.
@@ -20,7 +20,7 @@ if is_stale generated/skep.js generate.sh ./*.proto; then
   for file in *.proto; do sed '\|^import "options/|d' "$file" >"generated/messages/$file"; done
   ../node_modules/.bin/pbjs -t static-module -w esm --force-number --null-semantics --no-comments \
     --no-create --no-service --no-verify --no-delimited --no-typeurl -o generated/plain.js generated/messages/*.proto
-  { head -n 1 generated/plain.js && echo "import '../without-long.js';" && tail -n +2 generated/plain.js; } >generated/whole.js
+  { head -n 1 generated/plain.js && echo "import '../without-long.ts';" && tail -n +2 generated/plain.js; } >generated/whole.js
   mv generated/whole.js generated/skep.js
   rm generated/plain.js
 fi

@@ -97,6 +97,8 @@ async function makeDispatcher(
           ...name,
         };
   const options = {
+    // With HTTP/2, all layers would share one connection and its small window, which is slow over a distance.
+    allowH2: false,
     connections: MAX_CONNECTIONS_PER_HOST,
     bodyTimeout: stallTimeoutMs,
     connect: { timeout: CONNECT_TIMEOUT_MS, lookup: lookupWithTimeout, ...secure },
@@ -104,7 +106,9 @@ async function makeDispatcher(
   const { Agent, EnvHttpProxyAgent } = await loadClient();
   // Bypass the proxy for loopback addresses, which would refer to the proxy's own machine.
   if (isLoopback(url.host)) return new Agent(options);
-  return new EnvHttpProxyAgent({ ...options, requestTls: secure, proxyTunnel: false });
+  // `*.example.com` also covers the domain itself, which undici only does for `.example.com`.
+  const noProxy = (process.env.no_proxy ?? process.env.NO_PROXY ?? '').replaceAll('*.', '.');
+  return new EnvHttpProxyAgent({ ...options, noProxy, requestTls: secure, proxyTunnel: false });
 }
 
 /** undici is loaded on the first request, because it needs 20 MB of memory and most nodes rarely use registries. */

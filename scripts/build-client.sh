@@ -14,6 +14,6 @@ echo "skep: building the command line"
 # This file is written last, so that the next run repeats an interrupted one.
 rm -f $start
 ./proto/generate.sh
-TSX_DISABLE_CACHE=1 node --import tsx cli/bundle/main.ts
-node_modules/.bin/esbuild cli/start.ts --bundle --legal-comments=none --platform=node --target=node20 --format=cjs \
+node cli/bundle/main.ts
+node_modules/.bin/esbuild cli/start.ts --bundle --legal-comments=none --platform=node --target=node26 --format=cjs \
   --log-level=warning --outfile=$start

@@ -10,9 +10,9 @@ rm -rf dist
 node_modules/.bin/tsc -p "$project"
 mkdir -p dist/proto/generated
 # Minified, because every process keeps the text of the codecs in memory.
-node_modules/.bin/esbuild proto/generated/skep.js --minify --outfile=dist/proto/generated/skep.js --log-level=warning --allow-overwrite
+sed "2s/[.]ts';$/.js';/" proto/generated/skep.js | node_modules/.bin/esbuild --minify --log-level=warning >dist/proto/generated/skep.js
 node dist/cli/bundle/main.js
-bundle() { node_modules/.bin/esbuild "$@" --bundle --legal-comments=none --platform=node --target=node20 --format=cjs --log-level=warning; }
+bundle() { node_modules/.bin/esbuild "$@" --bundle --legal-comments=none --platform=node --target=node26 --format=cjs --log-level=warning; }
 bundle dist/cli/start.js --outfile=dist/cli/start.cjs
 rm dist/cli/start.js
 node bin/skep service ls --help >/dev/null
@@ -30,7 +30,7 @@ if LC_ALL=C grep -n '[^ -~[:space:]]' dist/skepd/*.cjs; then
 fi
 # The runtime starts for every operation on a container, and Node.js loads a few files faster than many.
 node_modules/.bin/esbuild dist/runtime/main.js --bundle --splitting --keep-names --legal-comments=none --platform=node \
-  --target=node20 --format=esm --outdir=dist/skep-runtime --log-level=warning
+  --target=node26 --format=esm --outdir=dist/skep-runtime --log-level=warning
 [ "${1:-}" = package ] || node_modules/.bin/tsc -p dashboard/page
 sh scripts/build-page.sh
 touch dist/.built

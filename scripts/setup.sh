@@ -1,5 +1,5 @@
 #!/bin/sh
-# Prepares a Debian 12 machine with Node.js 20 for the development of Skep: installs missing Debian packages and the npm
+# Prepares a Debian 12 machine with Node.js 26 for the development of Skep: installs missing Debian packages and the npm
 # packages of the lock file, and builds everything. `setup.sh package` also installs the tools that build Debian packages,
 # `setup.sh test` also the programs that tests use, and `setup.sh vm` also those that create and boot other systems.
 # `setup.sh modules` only installs the npm packages, on any system. `setup.sh servers ARCHITECTURE` only prepares the build

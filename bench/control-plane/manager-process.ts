@@ -35,8 +35,7 @@ export interface ManagerSettings {
 }
 
 export type ManagerQuestion =
-  | { readonly kind: 'put'; readonly objects: readonly StoreObject[] }
-  | { readonly kind: 'figures' };
+  { readonly kind: 'put'; readonly objects: readonly StoreObject[] } | { readonly kind: 'figures' };
 
 export interface ManagerFigures {
   readonly isLeader: boolean;

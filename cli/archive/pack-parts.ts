@@ -75,7 +75,7 @@ export function* fileParts(
     if (!status.isFile())
       throw new SkepError('CONFLICT', `${fromByteString(path)} changed while it was being read`);
     yield headerOf(name, status, ownership);
-    for (let remainingBytes = status.size; remainingBytes > 0; ) {
+    for (let remainingBytes = status.size; remainingBytes > 0;) {
       const buffer = Buffer.allocUnsafe(Math.min(remainingBytes, PIECE_BYTES));
       const bytes = readSync(file, buffer);
       if (bytes === 0) {

@@ -140,7 +140,7 @@ async function writeFile(path: Buffer, { member, data }: TarPart, keepOwner: boo
   const file = await open(path, NEW_FILE, 0o600);
   try {
     for await (const part of data) {
-      for (let at = 0; at < part.length; ) at += (await file.write(part, at)).bytesWritten;
+      for (let at = 0; at < part.length;) at += (await file.write(part, at)).bytesWritten;
     }
     if (keepOwner) await file.chown(member.uid, member.gid);
     await file.chmod(permissionsOf(member, keepOwner));

@@ -16,7 +16,7 @@ const settings: BuildOptions = {
   minify: true,
   legalComments: 'none',
   platform: 'node',
-  target: 'node20',
+  target: 'node26',
   format: 'cjs',
   external: ['re2js'],
   supported: { 'dynamic-import': false },
@@ -48,7 +48,7 @@ const sharedModules = (files: readonly string[]): Plugin => ({
     onResolve({ filter: /^(\.|commander$)/ }, ({ resolveDir, path: imported }) => {
       const file = imported.startsWith('.')
         ? path.relative(root, path.join(resolveDir, imported))
-        : 'node_modules/commander/esm.mjs';
+        : 'node_modules/commander/index.js';
       const index = files.indexOf(file);
       return index < 0 ? undefined : { path: `./main.cjs/module${index}`, external: true };
     });

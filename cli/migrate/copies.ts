@@ -2,7 +2,7 @@
 
 import { dirname } from 'node:path';
 import { describeError, failedPrecondition, hasCode, ignoreNotFound, SkepError } from '../../lib/errors.ts';
-import { groupBy, shortList } from '../../lib/lists.ts';
+import { shortList } from '../../lib/lists.ts';
 import { MIGRATION_LABEL } from '../../lib/text/labels.ts';
 import { formatByteSize, KIB } from '../../lib/text/units.ts';
 import { timeStamp } from '../../lib/time/stamp.ts';
@@ -205,15 +205,20 @@ async function requireShares(session: Session, copies: Copies): Promise<void> {
 export async function makeFirstCopies(session: Session, copies: Copies): Promise<void> {
   await requireShares(session, copies);
   await clearVolumes(session, copies);
-  await forEach(groupBy(copiedOf(copies), (data) => targetIdOf(copies, data)).values(), async (ofNode) => {
-    for (const data of ofNode) {
-      const route = await claim(session, copies, data);
-      if (route === undefined) continue;
-      const bytes = await requireRoom(route, data.name);
-      session.say(`Copying ${data.name} from ${hostnameOf(session, data.nodeId)} (${formatByteSize(bytes)})`);
-      await copyWhileRunning(route);
-    }
-  });
+  await forEach(
+    Map.groupBy(copiedOf(copies), (data) => targetIdOf(copies, data)).values(),
+    async (ofNode) => {
+      for (const data of ofNode) {
+        const route = await claim(session, copies, data);
+        if (route === undefined) continue;
+        const bytes = await requireRoom(route, data.name);
+        session.say(
+          `Copying ${data.name} from ${hostnameOf(session, data.nodeId)} (${formatByteSize(bytes)})`,
+        );
+        await copyWhileRunning(route);
+      }
+    },
+  );
 }
 
 export async function makeLastCopies(session: Session, copies: Copies): Promise<void> {
@@ -241,7 +246,7 @@ export function markPaths(session: Session, copies: Copies, state: 'used' | 'und
 export async function handOverCopies(session: Session, copies: Copies): Promise<void> {
   await markPaths(session, copies, 'used');
   await awaitVolumes(session, copies, () => true, 'has not been reported');
-  for (const [name, same] of groupBy(copies.data.filter(isVolume), (data) => data.name)) {
+  for (const [name, same] of Map.groupBy(copies.data.filter(isVolume), (data) => data.name)) {
     const [data, other] = same.filter(({ isPerNode }) => !isPerNode);
     if (data === undefined || other !== undefined) continue;
     const spec = { name, labels: { [MIGRATION_LABEL]: session.swarm.ID }, scope: 'one-node' } as const;

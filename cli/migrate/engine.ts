@@ -1,7 +1,7 @@
 import { Agent, type IncomingMessage, request } from 'node:http';
-import { Duplex } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { type ErrorCode, SkepError, tryOr } from '../../lib/errors.ts';
+import { duplexOf } from '../../platform/duplex.ts';
 import type { Server } from '../commands/cluster/servers.ts';
 import { type Program, start } from './shell.ts';
 
@@ -30,7 +30,7 @@ export function openEngine(server: Server): Engine {
     createConnection() {
       program?.kill();
       program = start(server, 'reach Docker', `exec ${DOCKER.join(' ')} system dial-stdio`);
-      const socket = Duplex.from({ readable: program.output, writable: program.input });
+      const socket = duplexOf(program.output, program.input);
       // The end of a connection without a request is no error.
       socket.on('error', () => undefined).once('end', () => socket.destroy());
       return Object.assign(socket, { ref: () => socket });

@@ -1,7 +1,7 @@
 // Gives Skep all that a group needs besides its services, while they run in Docker.
 
 import { assert, failedPrecondition, ignoreNotFound, SkepError } from '../../lib/errors.ts';
-import { groupBy, shortList } from '../../lib/lists.ts';
+import { shortList } from '../../lib/lists.ts';
 import { dataDifferences, isSameData } from '../../lib/same-data.ts';
 import { filesOfSpec } from '../../lib/services/file-versions.ts';
 import { mainContainerOf } from '../../lib/services/sidecars.ts';
@@ -52,7 +52,7 @@ function successorIdOf(facts: Facts, nodeId: string): string {
 export async function prepareNodes({ session, facts }: Preparation): Promise<void> {
   const control = session.context.control();
   const isUnused = (await control.listServices({})).services.length === 0;
-  for (const [reference, olds] of groupBy(facts.nodes, ({ ID }) => facts.successors.get(ID)?.node.id)) {
+  for (const [reference, olds] of Map.groupBy(facts.nodes, ({ ID }) => facts.successors.get(ID)?.node.id)) {
     if (reference === undefined) continue;
     const { version, spec, description } = await control.getNode({ reference });
     const { [MIGRATION_LABEL]: _, ...labels } = Object.assign(

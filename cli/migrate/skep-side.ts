@@ -3,7 +3,6 @@
 import { nodeName } from '../../lib/cluster/nodes.ts';
 import { isTerminal, isWanted, type Service } from '../../lib/domain/objects.ts';
 import { failedPrecondition, ignoreNotFound } from '../../lib/errors.ts';
-import { groupBy } from '../../lib/lists.ts';
 import { ON_NO_NODE } from '../../lib/placement/placement.ts';
 import { isPortLabel } from '../../lib/services/port-restrictions.ts';
 import { imagesOf } from '../../lib/services/sidecars.ts';
@@ -59,21 +58,23 @@ type Deployment = { readonly stack: DeployStackRequest } | { readonly service: C
 /** A proxy comes first, so that Skep never serves the sites in its labels past it. */
 function deploymentsOf(services: readonly MovingService[]): readonly Deployment[] {
   const ordered = services.toSorted((left, right) => Number(isProxy(right)) - Number(isProxy(left)));
-  return [...groupBy(ordered, (service) => service.stack || service)].map(([key, members]): Deployment => {
-    if (typeof key !== 'string') return { service: { ...key.request, noResolveImage: true } };
-    const requests = members.map(({ request }) => request);
-    return {
-      stack: {
-        name: key,
-        services: requests,
-        networks: [],
-        externalNetworks: [],
-        files: [],
-        prune: false,
-        resolveImage: 'never',
-      },
-    };
-  });
+  return [...Map.groupBy(ordered, (service) => service.stack || service)].map(
+    ([key, members]): Deployment => {
+      if (typeof key !== 'string') return { service: { ...key.request, noResolveImage: true } };
+      const requests = members.map(({ request }) => request);
+      return {
+        stack: {
+          name: key,
+          services: requests,
+          networks: [],
+          externalNetworks: [],
+          files: [],
+          prune: false,
+          resolveImage: 'never',
+        },
+      };
+    },
+  );
 }
 
 /** Throws what the managers would answer to the deploys. */

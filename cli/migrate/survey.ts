@@ -1,7 +1,6 @@
 // Reads Docker's swarm, and changes nothing.
 
 import { ignoreNotFound, notFound } from '../../lib/errors.ts';
-import { groupBy } from '../../lib/lists.ts';
 import { ownEntry } from '../../lib/same-data.ts';
 import { MIGRATION_LABEL } from '../../lib/text/labels.ts';
 import { KIB, MS_PER_SECOND } from '../../lib/text/units.ts';
@@ -169,7 +168,10 @@ export async function survey(session: Session): Promise<Facts> {
       )
       .sort((left, right) => left.Spec.Name.localeCompare(right.Spec.Name));
   const services = await list<DockerService>('/services');
-  const tasks = groupBy(await manager.engine.get<DockerTask[]>('/tasks'), ({ ServiceID = '' }) => ServiceID);
+  const tasks = Map.groupBy(
+    await manager.engine.get<DockerTask[]>('/tasks'),
+    ({ ServiceID = '' }) => ServiceID,
+  );
   const idle = services.filter(
     ({ ID, Spec }) => Spec.Mode.Global !== undefined || runningTasks(tasks.get(ID) ?? []).length === 0,
   );

@@ -78,7 +78,7 @@ async function nextPackets(stream: GrpcStream): Promise<readonly BuildkitPacket[
 async function receiveListing(stream: GrpcStream): Promise<Pick<ClientFolder, 'listing' | 'skipped'>> {
   const listing = new Map<string, ListedFile>();
   const skipped: string[] = [];
-  for (let index = 0; index <= MAX_CONTEXT_ENTRIES; ) {
+  for (let index = 0; index <= MAX_CONTEXT_ENTRIES;) {
     for (const { file } of await nextPackets(stream)) {
       if (file === undefined) return { listing, skipped };
       const listed = listedFile(file, index++, listing);

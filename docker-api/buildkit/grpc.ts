@@ -11,8 +11,9 @@ import {
   performServerHandshake,
   type ServerHttp2Stream,
 } from 'node:http2';
-import { Duplex, PassThrough, Readable, Writable } from 'node:stream';
+import { type Duplex, PassThrough, Readable, Writable } from 'node:stream';
 import { SkepError, toCancellation, toSkepError, tryOr } from '../../lib/errors.ts';
+import { duplexOf } from '../../platform/duplex.ts';
 import { MAX_MESSAGE_BYTES } from '../../proto/method.ts';
 import { drained } from '../../proto/send-requests.ts';
 import { codeOfStatus, STATUS_OF_CODE } from '../../proto/wire-error.ts';
@@ -73,7 +74,7 @@ function openSession<Session extends Http2Session>(
   // The session destroys its connection at the end, which must not discard what `output` still holds.
   const writable = new Writable({ write: (data, _encoding, done) => void output.write(data, done) });
   const readable = Readable.from(input, { objectMode: false });
-  const session = start(Duplex.from({ readable, writable }));
+  const session = start(duplexOf(readable, writable));
   // An error also closes the session, and its streams report it.
   session.on('error', () => undefined);
   session.on('close', () => output.end());

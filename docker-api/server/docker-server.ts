@@ -143,8 +143,10 @@ async function serve(
       },
       node,
     );
-    // Skip the request body, so that only the data after it is treated as input.
-    if (answer.kind === 'connection') await discard(input);
+    // Skip the request body, so that only the data after it is treated as input. A client that upgrades may announce a
+    // chunked one, and never send it.
+    const mayNeverEnd = recipient.isUpgrade && request.headers['transfer-encoding'] !== undefined;
+    if (answer.kind === 'connection' && !mayNeverEnd) await discard(input);
     await sendAnswer(recipient, answer);
   } catch (thrown) {
     if (closed.signal.aborted) return;
@@ -168,29 +170,6 @@ async function discard(input: AsyncIterable<Uint8Array>): Promise<void> {
 function splitOnce(text: string, separator: string): readonly string[] {
   const at = text.indexOf(separator);
   return at < 0 ? [text] : [text.slice(0, at), text.slice(at + separator.length)];
-}
-
-/** Reads Content-Length bytes from the socket. Node does not parse the body of an upgrade request. */
-async function* bodyOnSocket(request: IncomingMessage): AsyncGenerator<Uint8Array> {
-  const { socket } = request;
-  let remaining = Number(request.headers['content-length'] ?? 0);
-  while (remaining > 0) {
-    const piece: Buffer | null = socket.read(Math.min(remaining, socket.readableLength || remaining));
-    if (piece !== null) {
-      remaining -= piece.length;
-      yield piece;
-    } else if (socket.readableEnded || socket.destroyed) {
-      return;
-    } else {
-      await new Promise<void>((resolve) => {
-        const onEvent = () => {
-          for (const event of ['readable', 'end', 'close']) socket.off(event, onEvent);
-          resolve();
-        };
-        for (const event of ['readable', 'end', 'close']) socket.on(event, onEvent);
-      });
-    }
-  }
 }
 
 /** Returns the body without closing the connection when reading stops early. */
@@ -239,14 +218,16 @@ function handleRequests(
     // Ignore errors: a disconnected client is detected when the socket closes.
     request.on('error', () => undefined);
     response.on('error', () => undefined);
-    void serve(serverOptions, { request, response, isUpgrade: false, headers }, bodyOf(request));
+    const recipient = { request, response, connection: socket, isUpgrade: false, headers };
+    void serve(serverOptions, recipient, bodyOf(request));
   });
-  server.on('upgrade', (request: IncomingMessage, socket: Socket, head: Buffer) => {
-    socket.on('error', () => undefined);
-    // Data after the headers is the body or the first input.
-    if (head.length > 0) socket.unshift(head);
+  server.on('upgrade', (request: IncomingMessage, connection: Duplex, head: Buffer) => {
+    connection.on('error', () => undefined);
+    request.on('error', () => undefined);
+    // Data after the body is the first input.
+    if (head.length > 0) connection.unshift(head);
     const response = responseOn(request);
-    void serve(serverOptions, { request, response, isUpgrade: true, headers }, bodyOnSocket(request));
+    void serve(serverOptions, { request, response, connection, isUpgrade: true, headers }, bodyOf(request));
   });
 }
 

@@ -1,5 +1,4 @@
 import { type IncomingMessage, ServerResponse } from 'node:http';
-import { Socket } from 'node:net';
 import type { Duplex, Writable } from 'node:stream';
 import { createWebSocketStream, WebSocketServer } from 'ws';
 import type { Answer, Headers } from '../endpoint.ts';
@@ -7,10 +6,14 @@ import { jsonBytes } from '../json/json-text.ts';
 
 /** How long a client may keep sending its request after the response has been written. */
 const REST_OF_REQUEST_MS = 5_000;
+/** The TCP keep-alive delay for detecting a lost remote client. The kernel's probe timeout adds to it. */
+const KEEP_ALIVE_MS = 15_000;
 
 export interface Recipient {
   readonly request: IncomingMessage;
   readonly response: ServerResponse;
+  /** The socket, or Node's stream of the data after the body of an upgrade request. */
+  readonly connection: Duplex;
   /** True when the client requested the raw connection. */
   readonly isUpgrade: boolean;
   readonly headers: Headers;
@@ -59,12 +62,11 @@ async function* inputOf(socket: Duplex): AsyncGenerator<Uint8Array> {
   }
 }
 
-function takeConnection({ request, response, isUpgrade }: Recipient): Duplex {
+function takeConnection({ request, response, connection, isUpgrade }: Recipient): Duplex {
   const { socket } = request;
-  if (isUpgrade) {
-    response.detachSocket(socket);
-    return socket;
-  }
+  socket.setKeepAlive(true, KEEP_ALIVE_MS);
+  if (isUpgrade) response.detachSocket(socket);
+  if (isUpgrade && request.complete) return connection;
   // Adding a data listener makes Node's HTTP parser release the socket. The parser's listeners are then removed.
   socket.on('data', () => undefined);
   socket.pause();
@@ -209,14 +211,11 @@ async function sendParts(
 
 /** The interval for detecting a lost local client. */
 const CHECK_EVERY_MS = 1_000;
-/** The TCP keep-alive delay for detecting a lost remote client. The kernel's probe timeout adds to it. */
-const KEEP_ALIVE_MS = 15_000;
 /**
  * Closes a connection once its client has disconnected. Until something is written, a disconnect looks like a client
  * that has only finished sending. An empty write detects the disconnect on a Unix socket, and keep-alive on TCP.
  */
 function closeOnDisconnect(connection: Duplex): void {
-  if (connection instanceof Socket) connection.setKeepAlive(true, KEEP_ALIVE_MS);
   // Ignore errors: an error also closes the connection, and the close is handled elsewhere.
   connection.on('error', () => undefined);
   const timer = setInterval(() => {

@@ -106,15 +106,7 @@ const PROBLEMS: readonly (readonly [RegExp, ResticProblem])[] = [
 ];
 
 export type ResticProblem =
-  | 'missing'
-  | 'snapshot'
-  | 'key'
-  | 'full'
-  | 'locked'
-  | 'damaged-lock'
-  | 'version'
-  | 'damaged'
-  | 'other';
+  'missing' | 'snapshot' | 'key' | 'full' | 'locked' | 'damaged-lock' | 'version' | 'damaged' | 'other';
 
 export function problemOf(stderr: string): ResticProblem {
   return PROBLEMS.find(([pattern]) => pattern.test(stderr))?.[1] ?? 'other';

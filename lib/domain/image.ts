@@ -21,13 +21,7 @@ export interface Platform {
 export type ImageOrigin = 'local' | 'registry';
 
 export type LayerPhase =
-  | 'waiting'
-  | 'downloading'
-  | 'checking'
-  | 'unpacking'
-  | 'pushing'
-  | 'done'
-  | 'present';
+  'waiting' | 'downloading' | 'checking' | 'unpacking' | 'pushing' | 'done' | 'present';
 
 /** The progress of an image transfer. Each message contains the changes since the last one. */
 export interface ImageProgress {

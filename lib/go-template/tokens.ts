@@ -126,7 +126,7 @@ interface Action {
 /** Returns the tokens from `position` to the closing braces. */
 function readAction(text: string, start: number, position: number): Action {
   const tokens: Token[] = [];
-  for (let at = position; ; ) {
+  for (let at = position; ;) {
     const whitespace = matchAt(WHITESPACE, text, at) ?? '';
     at += whitespace.length;
     if (text.startsWith('}}', at)) return { tokens, end: at + 2, trimsAfter: false };

@@ -3,7 +3,7 @@ import { ENCRYPT_COMMAND, plainTrafficWarning } from '../cluster/encryption-text
 import { INGRESS_PORT_FIRST } from '../defaults.ts';
 import type { PortBinding } from '../domain/local-container.ts';
 import type { PortConfig } from '../domain/objects.ts';
-import { groupBy, shortList } from '../lists.ts';
+import { shortList } from '../lists.ts';
 import { encryptionStageOf } from '../network/node-encryption.ts';
 import { clientsAt, rangeContains, versionOfRange } from '../network/port-access.ts';
 import { type ChosenPorts, nodePorts } from '../network/ports.ts';
@@ -200,7 +200,7 @@ function numbersText(numbers: readonly number[]): string {
 function openPorts(facts: ExposureFacts, address: PublicAddress): readonly OpenPort[] {
   // The first of these gets the packets of a port.
   const all = [containerPorts, servicePorts, socketPorts].flatMap((list) => list(facts, address));
-  return [...groupBy(all, ({ protocol, port }) => `${port}/${protocol}`).values()].flatMap((same) =>
+  return [...Map.groupBy(all, ({ protocol, port }) => `${port}/${protocol}`).values()].flatMap((same) =>
     same.slice(0, 1),
   );
 }
@@ -234,16 +234,16 @@ export function exposureFindings(facts: ExposureFacts): readonly Finding[] {
     ];
   }
   const open = addresses.flatMap((address) => openPorts(facts, address));
-  const byAddress = groupBy(open, ({ protocol, reason, clients, remedy }) =>
+  const byAddress = Map.groupBy(open, ({ protocol, reason, clients, remedy }) =>
     JSON.stringify([protocol, reason, clients, remedy]),
   );
   const findings = [...byAddress.values()].flatMap((ports) => {
-    const places = [...groupBy(ports, ({ address }) => address)].map(([address, some]) => ({
+    const places = [...Map.groupBy(ports, ({ address }) => address)].map(([address, some]) => ({
       address,
       numbers: numbersText(some.map(({ port }) => port)),
     }));
     const { protocol, reason, clients, remedy } = ports[0] as OpenPort;
-    return [...groupBy(places, ({ numbers }) => numbers)].map(([numbers, same]) => {
+    return [...Map.groupBy(places, ({ numbers }) => numbers)].map(([numbers, same]) => {
       const where = shortList(same.map(({ address }) => address));
       const text = `${numbers}/${protocol} on ${where}, to ${shortList(clients ?? ['everybody'])}: ${reason}`;
       return remedy === undefined ? okFinding(subject, text) : warningFinding(subject, text, remedy);

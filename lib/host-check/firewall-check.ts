@@ -1,4 +1,3 @@
-import { groupBy } from '../lists.ts';
 import { OVERLAY_LINK, TASK_LINK_PREFIX } from '../network/link-names.ts';
 import { errorFinding, type Finding, okFinding, warningFinding } from './finding.ts';
 import {
@@ -88,7 +87,7 @@ function unmetFinding(name: string, needs: readonly Need[], remedy: string): Fin
 
 /** Returns unmet needs in groups, so that a command with a placeholder is separate from one that can be copied. */
 function byCommand(needs: readonly Need[]): readonly (readonly Need[])[] {
-  return [...groupBy(needs, ({ isForNewNode }) => isForNewNode === true).values()];
+  return [...Map.groupBy(needs, ({ isForNewNode }) => isForNewNode === true).values()];
 }
 
 function nftCommand(chain: FilterChain, needs: readonly Need[]): string {

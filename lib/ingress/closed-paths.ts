@@ -2,7 +2,6 @@
 // route names their path, or a user releases it (docs/decisions/0054-protection-outlives-versions.md).
 
 import type { ClosedPath, Labels, ServiceSpec, WebMatch, WebRoute } from '../domain/objects.ts';
-import { groupBy } from '../lists.ts';
 import { isSameData } from '../same-data.ts';
 import { type Candidate, candidatesOf, onlyRedirects } from './changed-requests.ts';
 import { admitsMore, droppedKinds, isProtected } from './guards.ts';
@@ -194,7 +193,7 @@ export function removedPaths(
           !kept.some((other) => isSameAddress(match, other)) &&
           !(isRefused && isMistake(serviceId, match)),
       );
-      const addresses = groupBy(gone, (match) => JSON.stringify({ ...match, scheme: '', priority: 0 }));
+      const addresses = Map.groupBy(gone, (match) => JSON.stringify({ ...match, scheme: '', priority: 0 }));
       return [...addresses.values()].flatMap((matches) => {
         const staysRefused = successorOf(next, { matches, spared: [] })?.route.refusal !== undefined;
         const closure = closureOf([before, after], { serviceId, route }, matches, staysRefused);
@@ -229,7 +228,7 @@ export function withClosedPaths(table: RouteTable, paths: readonly Closure[]): R
   if (known?.[0] === paths) return known[1];
   const result = new Map(table);
   const heirs = paths.flatMap((path) => heirsOf(table, path));
-  for (const [id, own] of groupBy(heirs, ({ serviceId }) => serviceId)) {
+  for (const [id, own] of Map.groupBy(heirs, ({ serviceId }) => serviceId)) {
     const entry = table.get(id);
     if (entry === undefined) continue;
     const routes = entry.web.routes.flatMap((route): readonly WebRoute[] => {

@@ -1,7 +1,7 @@
 // Compares the routes before and after a change. A protection that a user ends gets a warning that names the site.
 
 import type { ServiceSpec, WebMatch, WebRoute } from '../domain/objects.ts';
-import { groupBy, shortList } from '../lists.ts';
+import { shortList } from '../lists.ts';
 import { limitsClients } from './access.ts';
 import { changedHandovers, changedIds, type Handover } from './changed-requests.ts';
 import { ingressOf, keepsDomainSettings, usesLabels } from './ingress.ts';
@@ -96,7 +96,7 @@ export function returnedRequests(from: RouteTable, to: RouteTable): readonly str
     const loss = `without the ${lost.join(' and ')}: ${kept.length === 0 ? 'everybody' : 'more clients'} can open`;
     return lost.length === 0 ? [] : { loss, site: siteOf(handover) };
   });
-  return [...groupBy(losses, ({ loss }) => loss)].map(
+  return [...Map.groupBy(losses, ({ loss }) => loss)].map(
     ([loss, same]) =>
       `requests return to a service ${loss} ${shortList([...new Set(same.map(({ site }) => site))])}`,
   );

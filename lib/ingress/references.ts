@@ -2,7 +2,7 @@
 
 import type { BoundName, IngressSpec } from '../domain/objects.ts';
 import { invalidArgument, SkepError, tryOr } from '../errors.ts';
-import { groupBy, shortList } from '../lists.ts';
+import { shortList } from '../lists.ts';
 import { isSameData } from '../same-data.ts';
 import { longHashOf } from '../text/text-hash.ts';
 import { isGuard } from './guards.ts';
@@ -192,7 +192,7 @@ function hashGuards(reference: string, context: RouterContext): string | undefin
 
 function createScopes(services: readonly WebService[], ofSwarm: (name: string) => Options | undefined) {
   const all = createScope(services, ofSwarm);
-  const members = groupBy(services, stackKeyOf);
+  const members = Map.groupBy(services, stackKeyOf);
   const scopes = remembering((key) =>
     createScope(
       key.split('\n').flatMap((stack) => members.get(stack) ?? []),

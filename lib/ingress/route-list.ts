@@ -13,7 +13,7 @@ import type {
   WebRoute,
   WebStep,
 } from '../domain/objects.ts';
-import { groupBy, shortList } from '../lists.ts';
+import { shortList } from '../lists.ts';
 import { isSameData } from '../same-data.ts';
 import { limitsClients } from './access.ts';
 import { releaseCommand } from './closed-paths.ts';
@@ -213,7 +213,7 @@ export function unreachableServices(
   networks: readonly Network[],
 ): ReadonlySet<string> {
   const ingressId = networks.find(({ spec }) => spec.ingress)?.id;
-  const running = groupBy(
+  const running = Map.groupBy(
     tasks.filter(({ status }) => status.state === 'RUNNING'),
     ({ serviceId }) => serviceId,
   );
@@ -377,7 +377,7 @@ export function listRoutes(facts: RouteFacts, table = routeTable(facts.services,
   const lines = claims
     .filter(isWorthListing(claims, winners))
     .map((claim) => lineOf(facts, claim, winners.get(claim)));
-  const joined = [...groupBy(lines, ({ service, address }) => `${service} ${address}`).values()].flatMap(
+  const joined = [...Map.groupBy(lines, ({ service, address }) => `${service} ${address}`).values()].flatMap(
     joinSchemes,
   );
   const sorted = [

@@ -3,7 +3,6 @@
 import { RE2JS, RE2JSException } from 're2js';
 import type { WebCondition, WebMatch } from '../domain/objects.ts';
 import { invalidArgument, SkepError } from '../errors.ts';
-import { groupBy } from '../lists.ts';
 import { quote } from '../text/requirements.ts';
 import { parseClients } from './access.ts';
 import { isHttpToken, parseHost, patternFor } from './domain.ts';
@@ -321,7 +320,7 @@ export function formatRule(matches: readonly Match[]): string {
     const ofPath = path === '' ? [] : [condition('path', pathKind === 'exact' ? 'equals' : 'prefix', path)];
     return [...ofPath, ...conditions].map((one) => `&&${matcherText(one)}`).join('');
   };
-  const alternatives = [...groupBy(matches, afterHost)].map(([rest, alike]) => {
+  const alternatives = [...Map.groupBy(matches, afterHost)].map(([rest, alike]) => {
     const hosts = alike.map(({ host }) => matcherText(condition('host', 'equals', host || '*'))).join('||');
     return alike.length > 1 && rest !== '' ? `(${hosts})${rest}` : `${hosts}${rest}`;
   });

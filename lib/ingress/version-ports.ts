@@ -2,7 +2,6 @@
 
 import type { BackendItem, OwnTarget } from '../domain/assignment.ts';
 import type { ServiceSpec, WebTarget } from '../domain/objects.ts';
-import { groupBy } from '../lists.ts';
 import { type NamedTarget, targetsOf } from './ingress.ts';
 
 function keyOf({ port, protocol }: NamedTarget): string {
@@ -16,7 +15,7 @@ function keyOf({ port, protocol }: NamedTarget): string {
 export function portChanges(current: ServiceSpec, own: ServiceSpec): readonly OwnTarget[] {
   const earlier = targetsOf(own);
   const byName = new Map(earlier.map((target) => [target.name, target]));
-  const groups = groupBy(targetsOf(current), keyOf);
+  const groups = Map.groupBy(targetsOf(current), keyOf);
   const hasOneTarget = new Set(earlier.map(keyOf)).size === 1;
   const ownTargets: OwnTarget[] = [];
   for (const [key, routes] of groups) {

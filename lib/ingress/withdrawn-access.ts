@@ -3,7 +3,6 @@
 
 import type { IngressUser, RouteSettings, ServiceSpec, WebMatch, WebRoute } from '../domain/objects.ts';
 import { tryOr } from '../errors.ts';
-import { groupBy } from '../lists.ts';
 import { commonRanges } from '../network/port-access.ts';
 import { isSameData } from '../same-data.ts';
 import { parseUser } from './access.ts';
@@ -88,7 +87,7 @@ export function sitesIn(table: RouteTable, names: readonly string[]): readonly S
           })),
         ),
     );
-  return [...groupBy(sites, ({ address }) => address).values()].flatMap((all) =>
+  return [...Map.groupBy(sites, ({ address }) => address).values()].flatMap((all) =>
     all.filter((site, at) => all.findIndex(({ lists }) => isSameData(lists, site.lists)) === at),
   );
 }
@@ -115,12 +114,15 @@ function goneAfter(ended: Site, today: readonly Site[], history: SiteHistory): r
 /** The salt of a password depends on its service and domain, so a rename changes the hash. */
 function renewalsOf(ended: readonly Site[], begun: readonly Site[]): (site: Site) => Replacement['renewed'] {
   const placeOf = ({ service, match }: Site) => `${service} ${addressOfMatch({ ...match, host: '' })}`;
-  const [before, after] = [groupBy(ended, placeOf), groupBy(begun, placeOf)];
+  const [before, after] = [Map.groupBy(ended, placeOf), Map.groupBy(begun, placeOf)];
   const groupOf = (one: Site) =>
     before.get(placeOf(one))?.length === after.get(placeOf(one))?.length ? placeOf(one) : '';
-  const newer = groupBy(begun, groupOf);
+  const newer = Map.groupBy(begun, groupOf);
   const renewals = new Map(
-    [...groupBy(ended, groupOf)].map(([group, sites]) => [group, renewalOf(sites, newer.get(group) ?? [])]),
+    [...Map.groupBy(ended, groupOf)].map(([group, sites]) => [
+      group,
+      renewalOf(sites, newer.get(group) ?? []),
+    ]),
   );
   return (site) => renewals.get(groupOf(site)) ?? ((user) => user);
 }
@@ -274,7 +276,7 @@ function admits(kind: GuardKind, lists: readonly (readonly Pass[])[], pass?: Pas
 /** Returns a function that gives a user the new password, if exactly one of that name has gone and one has come. */
 function renewalOf(ended: readonly Site[], begun: readonly Site[]): Replacement['renewed'] {
   const usersOf = (sites: readonly Site[]) =>
-    groupBy(
+    Map.groupBy(
       sites.flatMap(({ lists }) => lists.password.flat()).filter((pass) => typeof pass !== 'string'),
       ({ name }) => name,
     );

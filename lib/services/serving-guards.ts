@@ -20,7 +20,6 @@ import { hostsCovering } from '../ingress/priorities.ts';
 import { findName } from '../ingress/references.ts';
 import { type RouteTable, routeTable, type ServiceRoutes } from '../ingress/route-table.ts';
 import { listOf, middlewaresOf, referenceOf, traefikLabelsOf } from '../ingress/traefik-labels.ts';
-import { groupBy } from '../lists.ts';
 import { isSameData } from '../same-data.ts';
 import { stackOf } from '../text/labels.ts';
 import { portsDuringUpdate } from './port-restrictions.ts';
@@ -76,7 +75,7 @@ export function guardedRoutes(id: string, old: ServiceRoutes, entry: ServiceRout
   // Among too many routes to compare, each one may get the requests of any other.
   if (!isWhole)
     return routes.map((own) => old.web.routes.reduce((route, model) => guardedLike(model, route), own));
-  const byName = groupBy(
+  const byName = Map.groupBy(
     [...handovers.filter(isSamePlace), ...renamedHandovers(from, to)],
     ({ after }) => after.route.name,
   );
@@ -168,7 +167,7 @@ export function withServingGuards(
       before.serviceId !== after.serviceId &&
       matchesIn(after.serviceId).some((match) => isSameAddress(match, after.match)),
   );
-  const lossesOf = groupBy(losses, ({ before }) => before.serviceId);
+  const lossesOf = Map.groupBy(losses, ({ before }) => before.serviceId);
   const result = new Map(table);
   for (const { id } of services.filter(mayServePrevious)) {
     const [old, entry] = [earlier.get(id), table.get(id)];

@@ -9,7 +9,6 @@ import {
   type VersionHistory,
 } from '../domain/objects.ts';
 import { ingressOf } from '../ingress/ingress.ts';
-import { groupBy } from '../lists.ts';
 import { isRecord } from '../text/json-fields.ts';
 import { longHashOf } from '../text/text-hash.ts';
 import { isSameTaskSpec } from './file-versions.ts';
@@ -83,7 +82,7 @@ export function runsOnce(spec: ServiceSpec): boolean {
 /** Returns how far these tasks of one version have got. */
 export function resultOf({ mode }: ServiceSpec, tasks: readonly Task[]): RunResult {
   const kept = tasks.filter(({ desiredState }) => desiredState !== 'REMOVE');
-  const slots = [...groupBy(kept, ({ slot, nodeId }) => slot || nodeId).values()];
+  const slots = [...Map.groupBy(kept, ({ slot, nodeId }) => slot || nodeId).values()];
   const hasCompleted = ({ status }: Task) => status.state === 'COMPLETE';
   const lastTasks = slots.flatMap(
     (ofSlot) => (isJob(mode) ? ofSlot.find(hasCompleted) : undefined) ?? ofSlot.slice(-1),
@@ -160,7 +159,7 @@ function withListedResults(service: Service, tasks: readonly Task[]): Service {
   const { history = NO_HISTORY, spec } = service;
   if (!runsOnce(spec)) return service;
   const unknown = tasks.filter((task) => knownVersion(service, task.spec) === undefined);
-  const completed = [...groupBy(unknown, (task) => versionKey(task.spec))]
+  const completed = [...Map.groupBy(unknown, (task) => versionKey(task.spec))]
     .map(([key, ofRun]) => ({ key, result: resultOf(spec, ofRun) }))
     .filter(({ result }) => result.isComplete);
   if (completed.length === 0) return service;

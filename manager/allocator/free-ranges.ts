@@ -30,7 +30,7 @@ function lastFreeBlock(
   taken: readonly AddressBlock[],
 ): AddressBlock | undefined {
   if (prefixLength < pool.prefixLength) return undefined;
-  for (let last = blockLast(pool); last >= pool.first; ) {
+  for (let last = blockLast(pool); last >= pool.first;) {
     const block = blockContaining(last, prefixLength);
     const other = taken.find((candidate) => blocksOverlap(candidate, block));
     if (other === undefined) return block;

@@ -1,4 +1,5 @@
 import { isIP } from 'node:net';
+import { domainToASCII } from 'node:url';
 import type { NodeRole, RootAuthority } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
 import type { Random } from '../../lib/seams.ts';
@@ -52,15 +53,18 @@ export async function certifyNewKey(
   return { ...signed, keyPem: exportPrivateKey(keys.privateKey) };
 }
 
+/** A certificate only takes ASCII, and no zone of an address. The value is empty if the name has no such form. */
+function alternativeNameOf(host: string): { readonly type: 'dns' | 'ip'; readonly value: string } {
+  if (isIP(host) !== 0) return { type: 'ip', value: host.replace(/%.*/, '') };
+  return { type: 'dns', value: /^[ -~]*$/.test(host) ? host : domainToASCII(host) };
+}
+
 /** Signs a certificate that is valid from an hour ago. */
 async function signCertificate(content: CertificateContent): Promise<SignedCertificate> {
   const { authority, subject, publicKey, usages, hosts = [], nowMs, random } = content;
   const root = new X509Certificate(authority.certificatePem);
   const expiresAtMs = Math.floor((nowMs + content.expiryMs) / 1_000) * 1_000;
-  const names = hosts.map((value) => ({
-    type: isIP(value) === 0 ? ('dns' as const) : ('ip' as const),
-    value,
-  }));
+  const names = hosts.map(alternativeNameOf).filter(({ value }) => value !== '');
   const certificate = await X509CertificateGenerator.create({
     subject: [...subject],
     issuer: root.subjectName.toJSON(),

@@ -1,4 +1,14 @@
-import { InterceptingCall, type Interceptor, Metadata, status } from '@grpc/grpc-js';
+import { isIP } from 'node:net';
+import { checkServerIdentity } from 'node:tls';
+import {
+  Channel,
+  type ClientOptions,
+  credentials,
+  InterceptingCall,
+  type Interceptor,
+  Metadata,
+  status,
+} from '@grpc/grpc-js';
 import type { Etcd3, IKeyValue, IOptions, IRequestOp, IWatchResponse } from 'etcd3';
 import { describeError, ensureError, SkepError } from '../../lib/errors.ts';
 import type {
@@ -150,6 +160,7 @@ function clientOptions(host: string, { tls, login }: EtcdAccess, client: () => E
       'grpc.use_local_subchannel_pool': 1,
       // A proxy in the environment is only meant for registries.
       'grpc.enable_http_proxy': 0,
+      ...(tls === undefined ? {} : optionsForAddress(host, tls)),
       ...(login === undefined ? {} : { interceptors: [createLogin(() => tokenOf(client(), login))] }),
     },
   };
@@ -159,6 +170,23 @@ function credentialsOf({ rootCertificatePem, own }: EtcdTls): NonNullable<IOptio
   const rootCertificate = Buffer.from(rootCertificatePem);
   if (own === undefined) return { rootCertificate };
   return { rootCertificate, certChain: Buffer.from(own.certificatePem), privateKey: Buffer.from(own.keyPem) };
+}
+
+/**
+ * gRPC sends the host as the server name of TLS, where Node.js refuses an IP address. Such a member gets another name,
+ * and its certificate must still have the address.
+ */
+function optionsForAddress(url: string, tls: EtcdTls): ClientOptions {
+  const host = url.replace(/^https:\/\/\[?|\]?(?::\d+)?$/g, '');
+  if (isIP(host) === 0) return {};
+  const { rootCertificate, privateKey, certChain } = credentialsOf(tls);
+  const checked = credentials.createSsl(rootCertificate, privateKey, certChain, {
+    checkServerIdentity: (_name, certificate) => checkServerIdentity(host, certificate),
+  });
+  return {
+    'grpc.ssl_target_name_override': 'etcd',
+    channelFactoryOverride: (address, _credentials, options) => new Channel(address, checked, options),
+  };
 }
 
 function deadlineAfter(timeoutMs: number): { readonly deadline: number } {

@@ -29,8 +29,7 @@ export interface Follower {
  * state.
  */
 type WatchEndReason =
-  | WatchEnd
-  | { readonly kind: 'restart'; readonly isFullReload: boolean; readonly because: string };
+  WatchEnd | { readonly kind: 'restart'; readonly isFullReload: boolean; readonly because: string };
 
 /** Keeps the state in memory up to date with etcd, starting from the `loaded` state. */
 export function startFollower(options: FollowerOptions, loaded: Outline): Follower {

@@ -2,7 +2,6 @@ import { hasMissedHeartbeats } from '../../lib/cluster/nodes.ts';
 import { nodeHas } from '../../lib/domain/abilities.ts';
 import { hasReached, type Node, type Task } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
-import { groupBy } from '../../lib/lists.ts';
 import type { Clock, Log } from '../../lib/seams.ts';
 import { sidecarsOf } from '../../lib/services/sidecars.ts';
 import { compileLogPattern } from '../../lib/text/log-pattern.ts';
@@ -255,7 +254,7 @@ function requestMissingLogs(state: BrokerState, query: LogQuery): void {
     if (part.done && part.lines.length === 0) forgetPart(query, part, view);
   }
   const uncovered = selectTasks(view, selector).filter((task) => !query.covered.has(task.id));
-  for (const [nodeId, tasks] of groupBy(uncovered, (task) => task.nodeId)) {
+  for (const [nodeId, tasks] of Map.groupBy(uncovered, (task) => task.nodeId)) {
     const listener = state.listeners.get(nodeId);
     const mayStillConnect = nowMs - query.startedAtMs < CONNECT_TIMEOUT_MS;
     const isExpected = listener !== undefined || mayStillConnect;
@@ -294,7 +293,7 @@ function requestKeptLogs(state: BrokerState, query: LogQuery): void {
   const view = state.store.view();
   const { selector, options } = query.request;
   const mayStillConnect = state.clock.nowMs() - query.startedAtMs < CONNECT_TIMEOUT_MS;
-  const known = groupBy(selectTasks(view, selector), (task) => task.nodeId);
+  const known = Map.groupBy(selectTasks(view, selector), (task) => task.nodeId);
   for (const nodeId of query.keepers) {
     const listener = state.listeners.get(nodeId);
     const reason = whyUnavailable(nodeId, view.nodes.get(nodeId), listener !== undefined || mayStillConnect);
@@ -437,7 +436,7 @@ function bytesOf(lines: readonly LogLine[]): number {
 /** Takes up to `limit` lines in order of time. Stops at an empty queue that may still receive an earlier line. */
 export function takeInOrder(queues: readonly LineQueue[], limit: number, nowMs: number): LogLine[] {
   const taken: LogLine[] = [];
-  for (let bytes = 0; taken.length < limit && bytes < MAX_TAKEN_BYTES; ) {
+  for (let bytes = 0; taken.length < limit && bytes < MAX_TAKEN_BYTES;) {
     let earliest: LineQueue | undefined;
     for (const queue of queues) {
       const head = queue.lines[0];

@@ -1,6 +1,5 @@
 import { newObject } from '../../lib/domain/new-object.ts';
 import type { Backup, BackupResult, Change, SwarmBackup } from '../../lib/domain/objects.ts';
-import { groupBy } from '../../lib/lists.ts';
 import { nextTimeMs, scheduleOfBackup } from '../../lib/schedules/cron.ts';
 import { MINUTE_MS } from '../../lib/text/units.ts';
 import { mirrorWait } from '../rules/mirrors/mirror-state.ts';
@@ -63,7 +62,7 @@ function backupsOfNewSlots(view: StoreView, context: DecisionContext): readonly 
   const all = [...view.backups.values()];
   const templated = all.filter(({ template }) => template !== undefined);
   return [
-    ...groupBy(templated, ({ stack, template, spec }) => `${stack} ${template} ${spec.to}`).values(),
+    ...Map.groupBy(templated, ({ stack, template, spec }) => `${stack} ${template} ${spec.to}`).values(),
   ].flatMap(([model]) => {
     if (model?.template === undefined) return [];
     const covered = new Set(all.flatMap(({ spec }) => (spec.to === model.spec.to ? spec.volume : [])));
@@ -76,7 +75,7 @@ function backupsOfNewSlots(view: StoreView, context: DecisionContext): readonly 
 /** Gives the volume of each node the settings of `x-backup`, and removes those that then have no volume. */
 function changesForNodes(view: StoreView, context: DecisionContext): readonly Change[] {
   const all = [...view.backups.values()];
-  const groups = groupBy(
+  const groups = Map.groupBy(
     all,
     ({ stack, template, spec }) => `${stack} ${template ?? spec.volume} ${spec.to}`,
   );

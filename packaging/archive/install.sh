@@ -1,6 +1,6 @@
 #!/bin/sh
 # Installs or upgrades Skep from this folder, for Linux distributions without Debian packages. Requires root, glibc 2.28
-# or newer, libstdc++ and nft. With DESTDIR, it only copies the files to that folder.
+# or newer, libstdc++, libatomic and nft. With DESTDIR, it only copies the files to that folder.
 set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 root=${DESTDIR:-}
@@ -14,7 +14,7 @@ fail() {
 if [ -z "$root" ]; then
   if dpkg-query -W skep >/dev/null 2>&1; then fail "Skep is installed as a Debian package: upgrade it with apt-get install ./skep_VERSION.deb"; fi
   command -v nft >/dev/null || fail "nft is missing: install the package nftables of your distribution"
-  "$here/root/usr/lib/skep/bin/node" --version >/dev/null || fail "the included Node.js does not run on this machine: it needs glibc 2.28 or newer, and libstdc++"
+  "$here/root/usr/lib/skep/bin/node" --version >/dev/null || fail "the included Node.js does not run on this machine: it needs glibc 2.28 or newer, libstdc++ and libatomic"
 fi
 
 if [ -e "$root/usr/lib/skep/remove.sh" ]; then DESTDIR=$root "$root/usr/lib/skep/remove.sh" --files-only; fi

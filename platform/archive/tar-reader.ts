@@ -32,7 +32,7 @@ function createByteSource(bytes: AsyncIterable<Uint8Array>) {
   /** Returns exactly `count` bytes; null at the end. Throws INVALID_ARGUMENT when the stream ends in between. */
   const exactly = async (count: number): Promise<Buffer | null> => {
     const parts: Buffer[] = [];
-    for (let missing = count; missing > 0; ) {
+    for (let missing = count; missing > 0;) {
       const part = await some(missing);
       if (part === null && parts.length === 0) return null;
       if (part === null) throw invalidArgument('the archive is truncated');

@@ -10,8 +10,7 @@ export const CLI_LOGOUT_PATH = '/cli/logout';
 export const CLI_SIGN_ON_PATH = '/cli/sign-on';
 
 export type LoginRequest =
-  | { readonly name: string; readonly password: string }
-  | { readonly deviceCode: string };
+  { readonly name: string; readonly password: string } | { readonly deviceCode: string };
 
 export type LoginAnswer =
   | { readonly kind: 'token'; readonly name: string; readonly secret: string; readonly ttlMs: number }

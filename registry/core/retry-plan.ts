@@ -10,8 +10,7 @@ export const MAX_RETRY_AFTER_MS = 60_000;
 const RETRIED_STATUSES: readonly number[] = [408, 429, 500, 502, 503, 504];
 
 export type RetryDecision =
-  | { readonly kind: 'retry'; readonly delayMs: number }
-  | { readonly kind: 'giveUp' };
+  { readonly kind: 'retry'; readonly delayMs: number } | { readonly kind: 'giveUp' };
 
 /** Parses seconds or a date (RFC 9110, 10.2.3). `readDate` returns milliseconds since the epoch, or NaN. */
 export function retryAfterMs(

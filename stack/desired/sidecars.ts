@@ -17,7 +17,7 @@ function joinedServiceOf(service: Value | undefined): string | undefined {
  */
 export function containingService({ content }: Pick<Scope, 'content'>, key: string): string {
   const seen = new Set([key]);
-  for (let name = key; ; ) {
+  for (let name = key; ;) {
     const next = joinedServiceOf(valueAt(content, 'services', name));
     if (next === undefined || seen.has(next) || valueAt(content, 'services', next) === undefined) return name;
     seen.add(next);

@@ -52,7 +52,10 @@ describe('a daemon that cannot start reports the reason in one line', {
       'PATH=$(dirname $(command -v node)):/bin; mount --bind /dev/null /usr/sbin/nft; skepd',
       /nft is not installed.*apt-get install nftables/,
     ],
-    'it is not root': [`setpriv --reuid 65534 --clear-groups ${BIN}/skepd 2>&1`, /must be started as root/],
+    'it is not root': [
+      `cd /; setpriv --reuid 65534 --clear-groups ${BIN}/skepd 2>&1`,
+      /must be started as root/,
+    ],
   };
   for (const [what, [script, message]] of Object.entries(REFUSALS)) {
     it(`if ${what}`, async () => {
@@ -88,7 +91,10 @@ describe('a daemon that cannot start reports the reason in one line', {
     const [api, raft, overlay, newer, ...more] = output
       .split('\n')
       .filter((line) => line.startsWith('skepd:'));
-    assert.match(api ?? '', /port 2377\/tcp, needed for the managers, is in use by node \(pid \d+\)/);
+    assert.match(
+      api ?? '',
+      /port 2377\/tcp, needed for the managers, is in use by node-MainThread \(pid \d+\)/,
+    );
     assert.match(raft ?? '', /port 2378\/tcp, needed for communication between managers, is in use by node/);
     assert.match(overlay ?? '', /port 4789\/udp, needed for overlay networks, is in use by node/);
     assert.match(newer ?? '', /was written by a newer version of Skep: it has format 99/);

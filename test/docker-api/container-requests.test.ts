@@ -65,6 +65,27 @@ describe("container requests to Docker's API", { skip }, () => {
     }
   });
 
+  it('attach keeps the input after a late body, or after a chunked one that never begins', async () => {
+    for (const [header, late] of [
+      ['Content-Length: 2', '{}early\n'],
+      ['Transfer-Encoding: chunked', ''],
+    ] as const) {
+      const id = await run('cat; echo ended', { OpenStdin: true, StdinOnce: true });
+      const attached = openRaw(
+        node.dockerSocket,
+        `POST /containers/${id}/attach?stream=1&stdin=1&stdout=1 HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n${header}\r\n\r\n`,
+      );
+      // The daemon has read the headers when it answers a later request.
+      await ask(node.dockerSocket, 'GET', '/_ping');
+      attached.socket.write(late);
+      await eventually('the head', () => attached.received().includes('\r\n\r\n') || undefined);
+      attached.socket.end('hello\n');
+      await eventually('the end', () => attached.received().endsWith('ended\n') || undefined);
+      assert.equal(await logs(id), `${late.slice(2)}hello\nended\n`);
+      await remove(id);
+    }
+  });
+
   it('a killed container can be removed immediately', async () => {
     for (let round = 0; round < 5; round++) {
       const id = await run('sleep 100', { HostConfig: { RestartPolicy: { Name: 'always' } } });

@@ -52,7 +52,7 @@ export function openRaw(
 export function textByStream(framed: string): Readonly<Record<number, string>> {
   const bytes = Buffer.from(framed, 'latin1');
   const texts: Record<number, string> = {};
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const [stream = 0, end] = [bytes[at], at + 8 + bytes.readUInt32BE(at + 4)];
     texts[stream] = (texts[stream] ?? '') + bytes.toString('utf8', at + 8, end);
     at = end;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { MissingRoute, Route } from '../../docker-api/endpoint.ts';
 import { filtersOf } from '../../docker-api/filters.ts';
 import { createRouter } from '../../docker-api/find-route.ts';
@@ -27,14 +27,14 @@ describe("the JSON of Docker's API", () => {
     assert.equal(jsonText(parseJson(text, 'it')), text);
   });
 
-  it('is unchanged after it was parsed and formatted, for any text', () => {
+  it('is unchanged after it was parsed and formatted, for any text', async () => {
     const whole = fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n });
     const text = fc.oneof(
       fc.string(),
       fc.constantFrom('int64:5', ':int64:1234567890123456789', '\\u0069nt64:7'),
     );
     const value = fc.array(fc.dictionary(text, fc.oneof(whole, text, fc.boolean())));
-    fc.assert(
+    await fc.assert(
       fc.property(value, (given) => {
         const read = parseJson(jsonText(given), 'it');
         assert.equal(jsonText(read), jsonText(given));

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { WebSocket } from 'ws';
 import type { Route } from '../../docker-api/endpoint.ts';
 import { ROUTES } from '../../docker-api/routes.ts';
@@ -222,7 +222,7 @@ describe("Docker's API on a node", { skip }, () => {
       fc.boolean(),
     );
     await fc.assert(
-      fc.asyncProperty(asked, async ([{ method, path }, name, body, isCut]) => {
+      fc.property(asked, async ([{ method, path }, name, body, isCut]) => {
         const target = path.replaceAll(/\{\w+(\.\.\.)?\}/g, `no-${name}`);
         if (isCut) {
           const half = openRaw(

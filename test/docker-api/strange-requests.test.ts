@@ -112,7 +112,7 @@ function exchange(socketPath: string, input: Uint8Array): Promise<string> {
     const socket = connect({ path: socketPath, allowHalfOpen: true });
     const pieces: Buffer[] = [];
     socket.setTimeout(TIMEOUT_MS, () => socket.destroy(new Error('no end of the connection')));
-    socket.on('data', (piece) => pieces.push(piece));
+    socket.on('data', (piece: Buffer) => pieces.push(piece));
     // The daemon can close the connection before it has read everything.
     socket.on('error', (error) => ('code' in error ? undefined : reject(error)));
     socket.on('close', () => resolve(Buffer.concat(pieces).toString('latin1')));

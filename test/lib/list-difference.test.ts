@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { listDifference } from '../../lib/lists.ts';
 
 const ITEMS = Array.from({ length: 8 }, (_, number) => ({ number }));
 
 describe('listDifference', () => {
-  it('returns the changes from one list to another', () => {
+  it('returns the changes from one list to another', async () => {
     const list = fc.shuffledSubarray(ITEMS);
-    fc.assert(
+    await fc.assert(
       fc.property(list, list, (before, after) => {
         const { removed, added } = listDifference(before, after);
         const left = new Set(before);

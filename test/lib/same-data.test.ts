@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { isSameData } from '../../lib/same-data.ts';
 
 describe('isSameData', () => {
-  it('accepts copies, regardless of the order of keys', () => {
-    fc.assert(
+  it('accepts copies, regardless of the order of keys', async () => {
+    await fc.assert(
       fc.property(fc.jsonValue(), (value) => {
         const copy: unknown = JSON.parse(JSON.stringify(value), (_key, field: unknown) =>
           typeof field === 'object' && field !== null && !Array.isArray(field)

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   hasReached,
   isTerminal,
@@ -168,8 +168,8 @@ const anyStep: fc.Arbitrary<(plane: ControlPlane) => void> = fc.oneof(
 );
 
 describe('controllers that only check changed objects', () => {
-  it('make the same decisions as controllers that check all objects', () => {
-    fc.assert(
+  it('make the same decisions as controllers that check all objects', async () => {
+    await fc.assert(
       fc.property(fc.array(anyStep, { minLength: 5, maxLength: 40 }), (steps) => {
         const nodes = ['n0', 'n1', 'n2'].map((id) => node(id, { description: { memoryBytes: 4 * GIB } }));
         const plane = createControlPlane([cluster(), ...nodes, network('back', {}, '')]);

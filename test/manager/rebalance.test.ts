@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Change, Node, Service, StoreObject, Task } from '../../lib/domain/objects.ts';
 import { createAgenda } from '../../manager/agenda.ts';
 import { rebalanceServiceRule } from '../../manager/api/control-api.ts';
@@ -185,8 +185,8 @@ describe('the rebalancing of a service', () => {
 
   const anyNode = fc.record({ zone: fc.constantFrom('a', 'b', 'c'), gib: fc.constantFrom(2, 4, 8) });
 
-  it('distributes tasks evenly over any nodes and then stops, without a reduction of running tasks', () => {
-    fc.assert(
+  it('distributes tasks evenly over any nodes and then stops, without a reduction of running tasks', async () => {
+    await fc.assert(
       fc.property(
         fc.array(anyNode, { minLength: 1, maxLength: 3 }),
         fc.array(anyNode, { minLength: 1, maxLength: 4 }),

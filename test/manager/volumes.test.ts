@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { endMove } from '../../manager/operations/volumes/core/move-step.ts';
 import { withWaitingReason } from '../../manager/rules/services/dependency-rules.ts';
 import {
@@ -241,14 +241,14 @@ describe('a move of a volume', () => {
     assert.throws(() => swarm.move('h3'), /in use: volume data is being backed up/);
   });
 
-  it('never separates a task from its data, regardless of failures', () => {
+  it('never separates a task from its data, regardless of failures', async () => {
     const event = fc.oneof(
       fc.constantFrom('step', 'fail', 'update', 'scale 0', 'scale 1').map((kind) => [kind, ''] as const),
       fc.constantFrom(...NAMES).map((name) => ['move', name] as const),
       fc.constantFrom(...NAMES).map((name) => ['down', name] as const),
     );
     const run = fc.array(fc.tuple(event, fc.integer({ min: 0, max: 20_000 })), { maxLength: 25 });
-    fc.assert(
+    await fc.assert(
       fc.property(run, (events) => {
         const swarm = createSwarm(NAMES.map((id) => host(id)));
         const spec = mounting('db');

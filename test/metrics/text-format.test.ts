@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 import { type Family, type FamilyDefinition, single } from '../../metrics/family.ts';
 import { formatFor } from '../../metrics/text-format.ts';
@@ -99,8 +99,8 @@ a_delay_seconds_sum{disk="a"} 40.25
     );
   });
 
-  it('escapes any text in labels', () => {
-    fc.assert(
+  it('escapes any text in labels', async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: 'grapheme', minLength: 1 }), fc.string({ minLength: 1 }), (room, who) => {
         const text = metricsText(
           [{ definition: WAITING, samples: [{ labels: [room, who], value: 1 }] }],

@@ -88,7 +88,7 @@ export function describeForDebian(npmPackage: () => string): void {
     });
 
     it('builds a package that runs services with its own Node.js, and stops them when it is removed', async () => {
-      const program = await runService(installation, '/usr/lib/skep', undefined, async (onHost) => {
+      const program = await runService(installation, '/usr/lib/skep', async (onHost) => {
         assert.match(await onHost(LIST_STATE), /^httpd\nskep-dns\nskep-keeper\nskep0\nskt\ntable ip skep$/m);
         await onHost(STOP_DAEMON);
         assert.equal(await onHost(`/usr/lib/skep/packaging/end-node.sh >/dev/null; ${LIST_STATE}`), '');

@@ -120,13 +120,12 @@ readlink "/proc/$(cat /run/playground/pid)/exe"
 export async function runService(
   installation: Installation,
   packageRoot: string,
-  nodeFolder?: string,
   atEnd?: (onHost: (script: string) => Promise<string>) => Promise<void>,
 ): Promise<string> {
   const { folder } = installation;
   const name = `t-package-${process.pid}`;
   const call = async (...argv: string[]): Promise<string> => {
-    const { exitCode, stdout, stderr } = await installation.runAlone(argv, nodeFolder);
+    const { exitCode, stdout, stderr } = await installation.runAlone(argv);
     assert.equal(exitCode, 0, `${argv.join(' ')}\n${stdout}${stderr}`);
     return stdout;
   };

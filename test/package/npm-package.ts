@@ -27,7 +27,7 @@ function lockedPackages(): ReadonlyMap<string, string | undefined> {
 export function describeInstalled(npmPackage: () => string): void {
   describe('a global installation of the npm package', () => {
     let installation: Installation;
-    let nodes: Awaited<ReturnType<typeof fetchNodes<'18' | '22'>>>;
+    let nodes: Awaited<ReturnType<typeof fetchNodes<'24'>>>;
     /** The folder of the installed package. */
     let root: string;
     const bin = (command: string) => join(installation.folder, 'bin', command);
@@ -38,7 +38,7 @@ export function describeInstalled(npmPackage: () => string): void {
       // The package contains all dependencies, so that servers without access to a registry can install it.
       await run('npm', 'install', '--global', '--prefix', folder, '--offline', npmPackage());
       root = join(folder, 'lib', 'node_modules', 'skep');
-      nodes = await fetchNodes(installation, '18', '22');
+      nodes = await fetchNodes(installation, '24');
     });
     after(() => installation.remove());
 
@@ -89,19 +89,16 @@ export function describeInstalled(npmPackage: () => string): void {
       for (const command of COMMANDS) {
         const { exitCode, stderr } = await installation.runAlone(['env', `PATH=${empty}`, bin(command)]);
         assert.equal(exitCode, 127);
-        assert.match(
-          stderr,
-          /^Skep needs Node\.js 20\.19 or newer, and there is no node in PATH .*https:.*\n$/,
-        );
+        assert.match(stderr, /^Skep needs Node\.js 26 or newer, and there is no node in PATH .*https:.*\n$/);
       }
     });
 
     it('reports a version of Node.js that is too old in one line', async (t) => {
       if ('missing' in nodes) return t.skip(nodes.missing);
       for (const command of COMMANDS) {
-        const { exitCode, stderr } = await installation.runAlone([bin(command), '--help'], nodes['18']);
+        const { exitCode, stderr } = await installation.runAlone([bin(command), '--help'], nodes['24']);
         assert.equal(exitCode, 1);
-        assert.match(stderr, /^Skep needs Node\.js 20\.19 or newer, and this is v18\..*https:.*\n$/);
+        assert.match(stderr, /^Skep needs Node\.js 26 or newer, and this is v24\..*https:.*\n$/);
       }
     });
 
@@ -111,11 +108,8 @@ export function describeInstalled(npmPackage: () => string): void {
       assert.match(stderr, /usage: .* demo/);
     });
 
-    it('runs a service with Node.js 22', async (t) => {
-      const nodeFolder = 'missing' in nodes ? undefined : nodes['22'];
-      const program = await runService(installation, root, nodeFolder);
-      if ('missing' in nodes) return t.skip(`ran on ${process.version}: ${nodes.missing}`);
-      assert.equal(program, join(nodes['22'], 'node'));
+    it('runs a service with the Node.js of the machine', async () => {
+      assert.equal(await runService(installation, root), process.execPath);
     });
   });
 }

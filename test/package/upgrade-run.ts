@@ -21,14 +21,21 @@ const DEFAULT_DPKG = "sed -i '/force-conf/d' /etc/dpkg/dpkg.cfg /etc/dpkg/dpkg.c
 const SETTING = 'SKEPD_OPTIONS="--label disk=ssd"';
 const GO_BACK = 'apt-get install --yes --allow-downgrades -o Dpkg::Options::=--force-confold';
 const STATE = `dpkg-query --show --showformat='\${db:Status-Status} ' skep; tail -n 1 /etc/skep/skepd.conf`;
+/** Moves a library that only the new package needs to a mirror, whose list the server has not fetched. */
+const WITHOUT_LIBRARY = `set -e; mkdir -p /srv/debian/library/DEBIAN; cd /srv/debian
+  dpkg-query --status libatomic1 | grep -v ^Status: > library/DEBIAN/control
+  cp -a --parents /usr/lib/*/libatomic.so.1* library; dpkg-deb --build library; apt-ftparchive packages . > Packages
+  echo 'deb [trusted=yes] file:/srv/debian ./' > /etc/apt/sources.list
+  dpkg --purge --force-depends libatomic1; rm -rf /etc/apt/sources.list.d/* /var/lib/apt/lists/*`;
 const CONTAINERS = 'pgrep --exact httpd';
 const SECOND_FORMAT = 6;
 const FOURTH_FORMAT = 8;
 const TIMEOUT_MS = 60_000;
 
 /** Builds the Debian package of a release in a copy of its build. $0 is this checkout, $1 the build, $2 the package. */
-const PACK_RELEASE = `cp -a "$1" release; cd release; rm -r node_modules; cp -a "$0/node_modules" .
-  cp -a "$0/build/package" build/; [ -d dist/packaging ] || rm dist/.built; sh scripts/prepare.sh; sh packaging/native.sh amd64
+const PACK_RELEASE = `cp -a "$1" release; cd release
+  cp -a "$0/build/package" build/; rm -r build/package/node-linux-*; sh packaging/fetch.sh amd64
+  [ -d dist/packaging ] || rm dist/.built; sh scripts/prepare.sh; sh packaging/native.sh amd64
   sh packaging/assemble.sh --uncompressed "$(npm pack --silent --ignore-scripts | tail -n 1)" . amd64
   mv skep_*_amd64.deb "$2.$$"; mv "$2.$$" "$2"; cd ..; rm -r release`;
 
@@ -105,6 +112,7 @@ describe('skep machine upgrade, with edited settings and the defaults of dpkg', 
   after(() => close());
 
   it('upgrades a worker and a manager, which can go back while another manager has the release', async () => {
+    await on('d', WITHOUT_LIBRARY);
     await skep(`machine upgrade ${targetOf('d')} ${targetOf('c')}`);
     for (const name of ['d', 'c']) {
       await requireFormat(name, LOG_FORMAT);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { mergeByTime } from '../../platform/merge-by-time.ts';
 import { systemClock } from '../../platform/system-clock.ts';
 import type { LogLine } from '../../proto/messages.ts';
@@ -18,7 +18,7 @@ describe('merged logs of several tasks', () => {
   it('contain each line once, sorted by time', async () => {
     const gaps = fc.array(fc.array(fc.nat({ max: 5 }), { maxLength: 4 }), { maxLength: 4 });
     await fc.assert(
-      fc.asyncProperty(fc.array(gaps, { maxLength: 4 }), async (tasks) => {
+      fc.property(fc.array(gaps, { maxLength: 4 }), async (tasks) => {
         const logs = tasks.map((batches) => {
           let time = 0;
           return batches.map((batch) => batch.map((gap) => (time += gap)));

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { isInside, parseStatus } from '../../playground/boot.ts';
 import { joinFiles, parseHierarchies } from '../../playground/cgroup.ts';
 import * as names from '../../playground/core/names.ts';
@@ -26,8 +26,8 @@ describe('names in a playground', () => {
     assert.equal(addresses.at(-1), '172.30.88.200');
   });
 
-  it('lead to interface names of at most 15 characters', () => {
-    fc.assert(
+  it('lead to interface names of at most 15 characters', async () => {
+    await fc.assert(
       fc.property(fc.stringMatching(/^[a-z0-9]([a-z0-9-]{0,28}[a-z0-9])?$/), (name) => {
         names.requirePlaygroundName(name);
         const { switchName, uplink, uplinkPort, portOf } = names.linkNames(name);

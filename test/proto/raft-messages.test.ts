@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   RAFT_ENTRY_TYPES,
   RAFT_MESSAGE_TYPES,
@@ -40,8 +40,8 @@ const anyMessage: fc.Arbitrary<RaftMessage> = fc.record({
 });
 
 describe('a frame of Raft messages', () => {
-  it('is decoded without a change', () => {
-    fc.assert(
+  it('is decoded without a change', async () => {
+    await fc.assert(
       fc.property(fc.array(anyMessage, { maxLength: 4 }), (messages) => {
         const { messages: read } = raftFrameCodec.decode(raftFrameCodec.encode({ messages }));
         assert.deepEqual(plain(read), plain(messages));
@@ -49,9 +49,9 @@ describe('a frame of Raft messages', () => {
     );
   });
 
-  it('cannot contain a snapshot', () => {
+  it('cannot contain a snapshot', async () => {
     const confState = { voters: [1], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false };
-    const [message] = fc.sample(anyMessage, 1);
+    const [message] = await fc.sample(anyMessage, { numRuns: 1 });
     assert.ok(message !== undefined);
     const withSnapshot = { ...message, snapshot: { index: 1, term: 1, confState } };
     assert.throws(() => raftFrameCodec.encode({ messages: [withSnapshot] }), TypeError);

@@ -99,7 +99,7 @@ export async function* words(...all: string[]): AsyncGenerator<string> {
 /** Returns a number after it has not changed for a while. */
 export async function settled(read: () => number): Promise<number> {
   let last = -1;
-  for (let same = 0; same < 10; ) {
+  for (let same = 0; same < 10;) {
     await new Promise((resolve) => setTimeout(resolve, 10));
     same = read() === last ? same + 1 : 0;
     last = read();

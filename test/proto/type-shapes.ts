@@ -1,4 +1,5 @@
 import path from 'node:path';
+import { createFileSystemLayer } from 'typescript/fs';
 // This API of the compiler is unstable, but the version is pinned, and only this test uses it.
 import {
   API,
@@ -7,7 +8,7 @@ import {
   type Symbol as SymbolOfType,
   type Type,
   TypeFlags,
-} from 'typescript/unstable/sync';
+} from 'typescript/sync';
 
 /** A TypeScript type of plain data, in the form that messages can contain. */
 export type Shape =
@@ -38,15 +39,10 @@ const CLASSES = 'proto/generated/skep.d.ts';
 export function openShapes(root: string): ShapeReader {
   const config = path.join(root, 'tsconfig.shapes.json');
   const text = JSON.stringify({ extends: './tsconfig.json', files: [CLASSES], include: [] });
-  const api = new API({
-    cwd: root,
-    // This virtual project only contains one file and its imports, because the whole repository takes many seconds.
-    fs: {
-      readFile: (name) => (name === config ? text : undefined),
-      fileExists: (name) => (name === config ? true : undefined),
-    },
-  });
-  const project = api.updateSnapshot({ openProjects: [config] }).getProject(config);
+  const api = new API({ cwd: root });
+  // This virtual project only contains one file and its imports, because the whole repository takes many seconds.
+  const fileSystem = createFileSystemLayer([[config, text]]);
+  const project = api.createSnapshot({ openProjects: [config], fileSystem }).getConfiguredProject(config);
   if (project === undefined) throw new Error('the compiler did not open the project');
   const { checker, program } = project;
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { chooseChallenge, parseChallenges } from '../../registry/core/token-plan.ts';
 import { refusalOf } from '../harness/refusal.ts';
 
@@ -45,13 +45,13 @@ describe('WWW-Authenticate', () => {
     assert.throws(() => parseChallenges(`Basic realm="${'a'.repeat(9000)}"`), { code: 'UNAUTHENTICATED' });
   });
 
-  it('causes no unexpected errors with random content', () => {
+  it('causes no unexpected errors with random content', async () => {
     const word = fc.constantFrom('Basic', 'Bearer', 'realm', '=', '"', '\\', ',', ' ', 'x==', '\t', '(', 'é');
     const text = fc.oneof(
       fc.array(word, { maxLength: 30 }).map((words) => words.join('')),
       fc.string({ unit: 'binary', maxLength: 60 }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(text, (header) => {
         refusalOf(() => parseChallenges(header));
       }),

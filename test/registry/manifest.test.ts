@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   choosePlatform,
   DOCKER_INDEX,
@@ -135,14 +135,14 @@ describe('a manifest', () => {
     assert.throws(() => requireUsableLayers(chart, 'web:1'), { message: /unsupported media type/ });
   });
 
-  it('causes no unexpected errors after random changes', () => {
+  it('causes no unexpected errors after random changes', async () => {
     const corpus = [IMAGE, INDEX].map((document) => JSON.stringify(document));
     const change = fc.tuple(
       fc.nat(400),
       fc.nat(30),
       fc.constantFrom('', '{', '}', 'null', '[]', '-1', '"', '1e999'),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.constantFrom(...corpus), fc.array(change, { maxLength: 3 }), (text, changes) => {
         const changed = changes.reduce(
           (before, [at, length, inserted]) => before.slice(0, at) + inserted + before.slice(at + length),

@@ -14,7 +14,7 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { makeFolder } from '../harness/folder.ts';
 
 const MIB = 1_048_576;
@@ -61,7 +61,7 @@ export async function checkEditedFiles(rounds: CopyRounds): Promise<void> {
   const path = fc.nat(FILES - 1).map(pathOf);
   const step = fc.tuple(fc.constantFrom(...EDITS), path, fc.nat(FILE_BYTES), path);
   for (const [seed, isFinal] of [false, false, true].entries()) {
-    for (const [edit, ...args] of fc.sample(step, { seed, numRuns: FILES })) edit(...args);
+    for (const [edit, ...args] of await fc.sample(step, { seed, numRuns: FILES })) edit(...args);
     await rounds.copy(isFinal);
   }
   assertEqualFiles(rounds);

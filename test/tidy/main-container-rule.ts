@@ -1,12 +1,9 @@
 import path from 'node:path';
 // This API of the compiler is unstable, but the version is pinned.
-import { type Node, SyntaxKind } from 'typescript/unstable/ast';
-import {
-  isBindingElement,
-  isElementAccessExpression,
-  isPropertyAccessExpression,
-} from 'typescript/unstable/ast/is';
-import { API, type Checker, type Type } from 'typescript/unstable/sync';
+import { type Node, SyntaxKind } from 'typescript/ast';
+import { isBindingElement, isElementAccessExpression, isPropertyAccessExpression } from 'typescript/ast/is';
+import { createFileSystemLayer } from 'typescript/fs';
+import { API, type Checker, type Type } from 'typescript/sync';
 import type { SourceFile } from './repository.ts';
 import { isUnder, PRODUCT_FOLDERS, type Problem, problem, typescriptOf } from './rule.ts';
 
@@ -60,12 +57,10 @@ export function mainContainerProblems(root: string, files: readonly SourceFile[]
     config,
     JSON.stringify({ extends: './tsconfig.json', compilerOptions, files: names, include: [] }),
   );
-  const api = new API({
-    cwd: root,
-    fs: { readFile: (name) => texts.get(name), fileExists: (name) => texts.has(name) || undefined },
-  });
+  const api = new API({ cwd: root });
   try {
-    const project = api.updateSnapshot({ openProjects: [config] }).getProject(config);
+    const fileSystem = createFileSystemLayer([...texts]);
+    const project = api.createSnapshot({ openProjects: [config], fileSystem }).getConfiguredProject(config);
     if (project === undefined) throw new Error('the compiler did not open the project');
     const { checker, program } = project;
     const parsed = (name: string) => {

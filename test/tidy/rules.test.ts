@@ -155,6 +155,7 @@ describe('rules for constructs and names', () => {
       'let b = c as any;',
       'let d: any[] = [];',
       'it.only("x", () => {});',
+      'fc.assert(property);',
       'export default 1;',
       'enum E { F }',
       'namespace G { }',

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { findFunctions } from './function-length.ts';
 import { scanSource } from './source-scanner.ts';
 
@@ -50,8 +50,8 @@ describe('the scanner', () => {
     );
   });
 
-  it('returns all characters of random text', () => {
-    fc.assert(
+  it('returns all characters of random text', async () => {
+    await fc.assert(
       fc.property(
         fc.string({ unit: fc.constantFrom('`', '$', '{', '}', "'", '"', '/', '*', '\\', '\n', 'a', ' ') }),
         (text) => {

@@ -13,6 +13,11 @@ const BANNED: readonly TokenCheck[] = [
     code[at]?.text === 'any' && isTypePlace(code, at) ? 'any disables type checks: use unknown' : undefined,
   (code, at) => (isSequence(code, at, ['.', 'only', '(']) ? '.only( skips all other tests' : undefined),
   (code, at) =>
+    isSequence(code, at, ['fc', '.', 'assert', '(']) &&
+    !['await', 'return', '=>'].includes(code[at - 1]?.text ?? '')
+      ? 'a property that nothing waits for cannot fail its test: await it'
+      : undefined,
+  (code, at) =>
     isSequence(code, at, ['export', 'default']) || isSequence(code, at, ['as', 'default'])
       ? 'a default export can have a different name in every import'
       : undefined,

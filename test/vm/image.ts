@@ -42,16 +42,7 @@ const PROGRAMS = [
 const EXCLUDED_FOLDERS = ['node_modules', '.git', 'build', 'docs'];
 /** Large folders in `build/` that only other tests need. */
 const EXCLUDED_BUILDS = ['vm', 'package', 'packages', 'docker-clients'];
-const EXCLUDED_MODULES = [
-  '@biomejs',
-  '@typescript',
-  'typescript',
-  '@esbuild',
-  'esbuild',
-  'tsx',
-  '.bin',
-  '.cache',
-];
+const EXCLUDED_MODULES = ['@biomejs', '@typescript', 'typescript', '@esbuild', 'esbuild', '.bin', '.cache'];
 const DISK_BYTES = 4 * 1024 ** 3;
 
 export interface Image {

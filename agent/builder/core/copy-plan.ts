@@ -1,5 +1,4 @@
 import { SkepError } from '../../../lib/errors.ts';
-import { groupBy } from '../../../lib/lists.ts';
 import { folderOf, lastName } from '../../../lib/text/normalize-path.ts';
 import { type IgnorePatterns, isIgnored } from '../../../lib/text/path-pattern.ts';
 import { changeMode, type ModeChange } from '../../images/dockerfile/mode-change.ts';
@@ -100,7 +99,9 @@ function batchesOf(match: SourceMatch, settings: CopySettings, isOnlySource: boo
 
 /** Returns a batch for each resulting mode, because a mode applies to a whole archive. */
 function splitByMode({ folder, entries }: CopyBatch, change: ModeChange): readonly CopyBatch[] {
-  const modes = groupBy(entries, ({ source }) => changeMode(change, source.mode, source.kind === 'folder'));
+  const modes = Map.groupBy(entries, ({ source }) =>
+    changeMode(change, source.mode, source.kind === 'folder'),
+  );
   if (modes.size === 0) return [{ folder, entries }];
   return [...modes].map(([mode, entriesOfMode]) => ({ folder, entries: entriesOfMode, mode }));
 }

@@ -7,7 +7,7 @@ const LONGEST_CHARACTER_BYTES = 4;
 
 function decodeInvalid(bytes: Buffer): string {
   let text = '';
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     let length = 1;
     while (length <= LONGEST_CHARACTER_BYTES && !isUtf8(bytes.subarray(at, at + length))) length++;
     const isCharacter = length <= LONGEST_CHARACTER_BYTES && at + length <= bytes.length;
@@ -23,7 +23,7 @@ function decodeInvalid(bytes: Buffer): string {
 export function decodeNames(bytes: Buffer): string {
   if (isUtf8(bytes)) return bytes.toString('utf8');
   const names: string[] = [];
-  for (let start = 0; start <= bytes.length; ) {
+  for (let start = 0; start <= bytes.length;) {
     const found = bytes.indexOf(0, start);
     const end = found === -1 ? bytes.length : found;
     const name = bytes.subarray(start, end);

@@ -60,7 +60,7 @@ function namesOf(path: string): string[] {
 export function followPath(tree: ReadonlyMap<string, SourceEntry>, path: string): SourceEntry | null {
   const rest = namesOf(path);
   let reached: string[] = [];
-  for (let links = 0; rest.length > 0; ) {
+  for (let links = 0; rest.length > 0;) {
     const name = rest.shift() ?? '';
     if (name === '..') {
       reached.pop();

@@ -66,9 +66,7 @@ export type ContainerLog =
 
 /** A new namespace, the node's namespace, or the namespace of a running container. */
 export type NamespaceChoice =
-  | { readonly kind: 'own' }
-  | { readonly kind: 'host' }
-  | { readonly kind: 'container'; readonly id: string };
+  { readonly kind: 'own' } | { readonly kind: 'host' } | { readonly kind: 'container'; readonly id: string };
 
 /** A range of user or group IDs in the container and the node's IDs for them. */
 export interface IdRange {

@@ -267,8 +267,7 @@ export function planUpgrade(running: string, installed: string, replacing: boole
 
 /** The result of an attempt: the connection ended, as expected, or the keeper refused. */
 type UpgradeAnswer =
-  | { readonly kind: 'connection-ended' }
-  | { readonly kind: 'refused'; readonly failure: KeeperFailure };
+  { readonly kind: 'connection-ended' } | { readonly kind: 'refused'; readonly failure: KeeperFailure };
 
 type UpgradeStep =
   | { readonly kind: 'done' }

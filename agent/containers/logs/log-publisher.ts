@@ -1,7 +1,6 @@
 import type { LogDriver } from '../../../lib/domain/container-spec.ts';
 import type { Task } from '../../../lib/domain/objects.ts';
 import { describeError } from '../../../lib/errors.ts';
-import { groupBy } from '../../../lib/lists.ts';
 import type { Clock, Log } from '../../../lib/seams.ts';
 import { sidecarId } from '../../../lib/services/sidecar-task.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
@@ -88,9 +87,9 @@ async function keptSources(reading: Reading, selector: KeptLogSelector): Promise
   const all = (await reading.keptLogs.list()).filter(
     ({ taskId, sidecar }) => sidecar?.name === reading.options.sidecar && !known.has(taskId),
   );
-  const byService = groupBy(all, ({ serviceId }) => serviceId);
+  const byService = Map.groupBy(all, ({ serviceId }) => serviceId);
   return [...new Set(selector.serviceIds)].map((serviceId) => {
-    const bySlot = groupBy(byService.get(serviceId) ?? [], ({ slot }) => slot);
+    const bySlot = Map.groupBy(byService.get(serviceId) ?? [], ({ slot }) => slot);
     const slots = [...bySlot.values()].map((logs) => keptLines(reading, logs));
     return lastLines(
       mergeByTime(slots, false, reading.clock),
@@ -104,7 +103,7 @@ async function keptSources(reading: Reading, selector: KeptLogSelector): Promise
 async function* withSignsOfLife(source: Lines, clock: Clock, progress: () => number): Lines {
   let reported = progress();
   try {
-    for (let next = source.next(); ; ) {
+    for (let next = source.next(); ;) {
       let cancel = (): void => undefined;
       const result = await new Promise<Awaited<typeof next> | undefined>((resolve, reject) => {
         cancel = clock.schedule(SIGN_OF_LIFE_MS, () => resolve(undefined));

@@ -41,7 +41,7 @@ async function linesBefore(handle: FileHandle, end: number): Promise<{ start: nu
 /** Returns the end of the last complete line. */
 async function endOfLines(handle: FileHandle): Promise<number> {
   const { size } = await handle.stat();
-  for (let end = size; end > 0; ) {
+  for (let end = size; end > 0;) {
     const from = Math.max(0, end - END_BYTES);
     const last = (await readBytes(handle, from, end)).lastIndexOf(LINE_FEED);
     if (last >= 0) return from + last + 1;
@@ -62,7 +62,7 @@ export async function earlierPieces(
     ['stderr', 0],
   ]);
   let { index, offset } = position;
-  for (let gap = 0; openLineBytes.size > 0 && gap < MAX_GAP_BYTES; ) {
+  for (let gap = 0; openLineBytes.size > 0 && gap < MAX_GAP_BYTES;) {
     const file = files[index];
     if (file === undefined) break;
     const { start, lines } = await linesBefore(file.handle, offset);
@@ -121,7 +121,7 @@ function findInLines(
   { count, isWanted }: TailSearch,
 ): { offset: number | null; found: number } {
   let found = 0;
-  for (let end = lines.length; end > 0; ) {
+  for (let end = lines.length; end > 0;) {
     // lastIndexOf counts a negative offset from the end of the buffer.
     const start = end === 1 ? 0 : lines.lastIndexOf(LINE_FEED, end - 2) + 1;
     if (endsMatchingLine(lines.subarray(start, end), isWanted) && ++found === count)
@@ -144,7 +144,7 @@ export async function findTail(files: readonly LogFile[], search: TailSearch): P
   if (remaining === 0 && newest !== undefined)
     return { index: files.length - 1, offset: await endOfLines(newest.handle) };
   for (const [index, { handle }] of [...files.entries()].reverse()) {
-    for (let end = await endOfLines(handle); end > 0; ) {
+    for (let end = await endOfLines(handle); end > 0;) {
       const { start, lines } = await linesBefore(handle, end);
       const { offset, found } = findInLines(lines, { ...search, count: remaining });
       if (offset !== null) return { index, offset: start + offset };

@@ -56,7 +56,7 @@ function isPast(records: readonly LogRecord[], { untilMs }: LogOptions): boolean
 
 /** Reads only what exists now, because a log can grow faster than it is read. */
 async function* readExisting(reader: LineReader, options: LogOptions): AsyncGenerator<readonly LogRecord[]> {
-  for (let remainingBytes = await bytesAhead(reader); remainingBytes > 0; ) {
+  for (let remainingBytes = await bytesAhead(reader); remainingBytes > 0;) {
     const batch = await reader.read();
     if (batch === null) break;
     remainingBytes -= batch.bytes;

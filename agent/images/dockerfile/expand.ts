@@ -244,7 +244,7 @@ function replaceMatches(
   const characters = Array.from(value);
   let result = '';
   let lastEnd = -1;
-  for (let at = 0; at <= characters.length; ) {
+  for (let at = 0; at <= characters.length;) {
     const length = budget.stepsLeft < 0 ? -1 : matchLength(characters, at, pattern, true, budget);
     // An empty match directly after another match is part of that one.
     const isMatch = length > 0 || (length === 0 && at !== lastEnd);

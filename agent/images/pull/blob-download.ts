@@ -162,8 +162,7 @@ function watchProgress(clock: Clock, part: Part, giveUp: () => void): () => void
 }
 
 type Attempt =
-  | { readonly kind: 'ended' | 'tooMuch' }
-  | { readonly kind: 'broken'; readonly error: SkepError };
+  { readonly kind: 'ended' | 'tooMuch' } | { readonly kind: 'broken'; readonly error: SkepError };
 
 async function attempt(
   dependencies: DownloadDependencies,

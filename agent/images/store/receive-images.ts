@@ -336,7 +336,7 @@ async function planLayerFolders(archive: SpooledArchive): Promise<readonly Plann
   const planned: PlannedImage[] = [];
   for (const [top, references] of images) {
     const layers: (FolderLayer & { readonly name: string })[] = [];
-    for (let folder: string | null = top; folder !== null; ) {
+    for (let folder: string | null = top; folder !== null;) {
       // The limit also ends a cycle of parent references.
       if (layers.length === MAX_LAYERS)
         throw invalidArgument(`image ${top} has more than ${MAX_LAYERS} layers`);

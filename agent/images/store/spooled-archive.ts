@@ -15,7 +15,7 @@ async function* readRange(
   digest: string | null,
 ): AsyncGenerator<Uint8Array> {
   const hash = createHash('sha256');
-  for (let done = 0; done < member.sizeBytes; ) {
+  for (let done = 0; done < member.sizeBytes;) {
     const length = Math.min(READ_BYTES, member.sizeBytes - done);
     const { bytesRead, buffer } = await file.read(
       Buffer.allocUnsafe(length),
@@ -263,7 +263,7 @@ export function createArchiveScanner() {
   return {
     /** Adds the next bytes of the tar. Throws INVALID_ARGUMENT as soon as they are invalid. */
     push: (chunk: Uint8Array) => {
-      for (let at = 0; at < chunk.length; ) at += consume(state, chunk.subarray(at));
+      for (let at = 0; at < chunk.length;) at += consume(state, chunk.subarray(at));
     },
     /** Returns the members by cleaned name. Throws INVALID_ARGUMENT when the tar is incomplete. */
     finish: (): ReadonlyMap<string, ArchiveMember> => {

@@ -1,4 +1,4 @@
-import type { ConnectOpts } from 'node:net';
+import type { SocketConstructorOpts } from 'node:net';
 import {
   type ConnectionOptions,
   connect,
@@ -272,7 +272,7 @@ function openPeerConnection(options: PeerConnectionOptions): PeerConnection {
     }
     return failure === null;
   };
-  const connectOptions: ConnectionOptions & ConnectOpts = {
+  const connectOptions: ConnectionOptions & SocketConstructorOpts = {
     host: source.address.slice(0, split).replace(/^\[(.*)\]$/, '$1'),
     port: Number(source.address.slice(split + 1)),
     secureContext,

@@ -17,7 +17,7 @@ export function askHaproxy(path: string, text: string, timeoutMs = TIMEOUT_MS): 
     };
     socket.setTimeout(timeoutMs, () => fail(new Error('timeout')));
     socket.on('error', fail);
-    socket.on('data', (piece) => pieces.push(piece));
+    socket.on('data', (piece: Buffer) => pieces.push(piece));
     socket.on('end', () => {
       socket.destroy();
       resolve(Buffer.concat(pieces).toString());

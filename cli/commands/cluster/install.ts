@@ -21,6 +21,9 @@ const UPDATE_LISTS = `
 tries=30
 while timeout 60 apt-get $options update 2>&1 | grep /var/lib/apt/lists/lock && [ $((tries -= 1)) -gt 0 ]; do sleep 2; done`;
 
+/** The packages up to 0.4.0 did not depend on it, so an upgrade may have to fetch it too. */
+const LACKS_LIBRARY = `! dpkg-query --show --showformat='\${db:Status-Status}\\n' libatomic1 2>/dev/null | grep -qx installed`;
+
 /** The package only suggests the tools for replicated volumes, because what they recommend includes a mail server. */
 const INSTALL_DRBD = `if PATH=$PATH:/usr/sbin modinfo drbd >/dev/null 2>&1; then
   apt-get $options --no-install-recommends --no-upgrade install drbd-utils e2fsprogs || true
@@ -36,7 +39,8 @@ exec 2>&1
 trap 'rm -f ${file}' EXIT
 options='--yes --quiet -o DPkg::Lock::Timeout=180 -o Acquire::Retries=0 -o Acquire::http::Timeout=10 -o Acquire::https::Timeout=10
   -o Dpkg::Options::=--force-confdef -o Dpkg::Options::=--force-confold'
-${isFirst ? `if [ -n "$(${MISSING_SCRIPT})" ]; then ${UPDATE_LISTS}\nfi` : ''}
+if ${LACKS_LIBRARY}${isFirst ? ` || [ -n "$(${MISSING_SCRIPT})" ]` : ''}; then ${UPDATE_LISTS}
+fi
 case $(dpkg-query --show --showformat='\${db:Status-Status}' skep 2>/dev/null) in
   unpacked | half-configured) dpkg --force-confdef --force-confold --configure skep ;;
 esac

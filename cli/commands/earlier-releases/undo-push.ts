@@ -6,7 +6,7 @@ import {
   type Task,
 } from '../../../lib/domain/objects.ts';
 import { describeError, hasCode, SkepError } from '../../../lib/errors.ts';
-import { groupBy, shortList } from '../../../lib/lists.ts';
+import { shortList } from '../../../lib/lists.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { scheduleOf } from '../../../lib/schedules/schedule.ts';
 import { withStateOf } from '../../../lib/services/autoscale.ts';
@@ -63,7 +63,7 @@ async function readEarlier(control: ControlClient, services: readonly Service[])
 /** Returns the slots in which the current version of the service has ended, and is not started again. */
 function endedSlotsOf({ id, specVersion }: Service, tasks: readonly Task[]): readonly EndedSlot[] {
   const own = tasks.filter((task) => task.serviceId === id && task.desiredState !== 'REMOVE');
-  return [...groupBy(own, ({ slot, nodeId }) => slot || nodeId).values()].flatMap((ofSlot) => {
+  return [...Map.groupBy(own, ({ slot, nodeId }) => slot || nodeId).values()].flatMap((ofSlot) => {
     const ended = ofSlot.filter((task) => task.specVersion === specVersion && !mayRestart(task));
     const last = ended.find((task) => !hasFailed(task)) ?? ended[0];
     if (last === undefined || ofSlot.some((task) => isWanted(task) && mayRestart(task))) return [];

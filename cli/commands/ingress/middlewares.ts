@@ -8,7 +8,7 @@ import {
   withoutMiddlewares,
 } from '../../../lib/ingress/swarm-settings.ts';
 import { middlewareProblems } from '../../../lib/ingress/traefik-middlewares.ts';
-import { groupBy, shortList } from '../../../lib/lists.ts';
+import { shortList } from '../../../lib/lists.ts';
 import { invalid } from '../../../lib/text/requirements.ts';
 import { requireMiddlewareName } from '../../../lib/validation/ingress-spec.ts';
 import type { Context } from '../../context.ts';
@@ -66,7 +66,7 @@ function fromWords(name: string, words: readonly string[]): Labels {
     if (key !== undefined && value !== undefined) return [`${name}.${key}`, value] as const;
     throw new UsageError(`the option "${word}" has no value`, 'use KEY=VALUE, such as compress=true');
   });
-  for (const [key, same] of groupBy(options, ([each]) => each.toLowerCase())) {
+  for (const [key, same] of Map.groupBy(options, ([each]) => each.toLowerCase())) {
     if (same.length > 1)
       throw new UsageError(`the option ${key} is given twice`, 'separate the items of a list with commas');
   }
@@ -143,7 +143,7 @@ function middlewaresOf(stored: Labels): readonly Middleware[] {
     middlewareProblems(stored).map(({ name, reason }) => [name.toLowerCase(), reason]),
   );
   const entries = Object.entries(stored).sort(([left], [right]) => left.localeCompare(right));
-  return [...groupBy(entries, ([key]) => middlewareNameOf(key))].map(([name, options]) => ({
+  return [...Map.groupBy(entries, ([key]) => middlewareNameOf(key))].map(([name, options]) => ({
     name,
     type: [...new Set(options.map(([key]) => key.split('.')[1]?.toLowerCase()))].join(', '),
     options: Object.fromEntries(

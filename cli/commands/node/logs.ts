@@ -12,7 +12,7 @@ async function logs(context: Context, node: string, flags: LogFlags): Promise<vo
   const { follow, ...range } = logOptions(flags, terminal.nowMs());
   const reference = node === 'self' ? (await context.local().info({})).nodeId : node;
   await untilInterrupted(terminal, async (signal) => {
-    for (let request: NodeLogRequest = { reference, ...range }; !signal.aborted; ) {
+    for (let request: NodeLogRequest = { reference, ...range }; !signal.aborted;) {
       const { lines, untilMs } = await context.holdings().nodeLog(request, { signal });
       terminal.writeOut(lines.map((line) => `${line}\n`).join(''));
       if (!follow || untilMs === range.untilMs) return;

@@ -1,5 +1,4 @@
 import type { Service } from '../../../lib/domain/objects.ts';
-import { groupBy } from '../../../lib/lists.ts';
 import { scheduleOf } from '../../../lib/schedules/schedule.ts';
 import type { Context } from '../../context.ts';
 import { filterRows, formatList, isTable } from '../../format/list.ts';
@@ -23,7 +22,7 @@ export async function printServices(
 ): Promise<void> {
   const [{ services, statuses }, problems] = await Promise.all([
     context.control().listServices({}),
-    listedProblems(context, options).then((all) => groupBy(all, ({ serviceId }) => serviceId)),
+    listedProblems(context, options).then((all) => Map.groupBy(all, ({ serviceId }) => serviceId)),
   ]);
   const byId = new Map(statuses.map((status) => [status.serviceId, status]));
   const rows = services

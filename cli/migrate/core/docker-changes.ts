@@ -1,6 +1,5 @@
 // The specifications with which Docker's services stop and return.
 
-import { groupBy } from '../../../lib/lists.ts';
 import { mountPart } from '../../../lib/specification/kept-parts.ts';
 import { KEEP_PREFIX, MIGRATION_LABEL } from '../../../lib/text/labels.ts';
 import { NANOSECONDS_PER_MS, parseBoolean } from '../../../lib/text/units.ts';
@@ -67,7 +66,7 @@ export function portsInEffect({ Spec, Endpoint }: DockerService): readonly Docke
     [Protocol, TargetPort, PublishMode].join();
   const isWritten = (port: DockerPort) =>
     written.some((one) => kindOf(one) === kindOf(port) && one.PublishedPort === port.PublishedPort);
-  const chosen = groupBy(
+  const chosen = Map.groupBy(
     (Endpoint?.Ports ?? []).filter((port) => !isWritten(port)),
     kindOf,
   );

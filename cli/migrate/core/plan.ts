@@ -4,7 +4,6 @@ import type { Mount } from '../../../lib/domain/container-spec.ts';
 import type { FileSpec, NetworkSpec, ServiceSpec } from '../../../lib/domain/objects.ts';
 import { WEB_PORTS } from '../../../lib/ingress/ingress.ts';
 import { traefikLabelsOf } from '../../../lib/ingress/traefik-labels.ts';
-import { groupBy } from '../../../lib/lists.ts';
 import { mayBeOwnProxy } from '../../../lib/services/own-proxies.ts';
 import { mountsOf } from '../../../lib/services/sidecars.ts';
 import { namingOf } from '../../../lib/services/task-volumes.ts';
@@ -175,7 +174,10 @@ function connect(
   const schedulers = services.filter(({ request }) => request !== undefined && isCronTool(request.spec));
   const scheduled = schedulers.length === 0 ? [] : services.filter(({ docker }) => isScheduled(docker.Spec));
   for (const service of [...schedulers, ...scheduled]) links.push({ service, tie: 'swarm-cronjob' });
-  const [byService, byTie] = [groupBy(links, ({ service }) => service), groupBy(links, ({ tie }) => tie)];
+  const [byService, byTie] = [
+    Map.groupBy(links, ({ service }) => service),
+    Map.groupBy(links, ({ tie }) => tie),
+  ];
   const namesOf = (some: Iterable<PlannedService>) =>
     [...new Set([...some].map(({ stack, name }) => stack || name))].sort();
   const left = new Set(services);
@@ -204,7 +206,7 @@ function mergeData(all: readonly Data[]): readonly Data[] {
     isInside(inner.path, outer.path) &&
     isInside(inner.name, outer.name) &&
     outer.isCopied === inner.isCopied;
-  return [...groupBy(all, (inner) => outerFirst.find((outer) => contains(outer, inner)) ?? inner)].map(
+  return [...Map.groupBy(all, (inner) => outerFirst.find((outer) => contains(outer, inner)) ?? inner)].map(
     ([outer, uses]) => ({
       ...outer,
       isWritten: uses.some(({ isWritten }) => isWritten),

@@ -1,5 +1,4 @@
 import type { Problem } from '../../../lib/domain/objects.ts';
-import { groupBy } from '../../../lib/lists.ts';
 import type { ProblemRow } from '../../protocol.ts';
 import type { Concern } from './attention.ts';
 import { hrefOf } from './route.ts';
@@ -63,7 +62,7 @@ export function problemsOfService(
   id: string,
 ): readonly ProblemRow[] {
   if (problems === undefined) return [];
-  const index = indexes.get(problems) ?? groupBy(problems, ({ problem }) => problem.serviceId ?? '');
+  const index = indexes.get(problems) ?? Map.groupBy(problems, ({ problem }) => problem.serviceId ?? '');
   indexes.set(problems, index);
   return index.get(id) ?? [];
 }

@@ -1,4 +1,3 @@
-import { groupBy } from '../../../lib/lists.ts';
 import type { ServiceRow, TaskRow } from '../../protocol.ts';
 import { hasEnded, isDesired, newestFirst, slotKey } from './task-view.ts';
 
@@ -64,8 +63,8 @@ export function groupTasks(tasks: ReadonlyMap<string, TaskRow>, before: TaskGrou
   const isOver = (task: TaskRow) => hasEnded(task) || (task.nodeId === '' && !isDesired(task));
   const current = all.filter((task) => !isOver(task) || failures.has(task));
   const unsorted = {
-    byNode: groupBy(current, (task) => task.nodeId),
-    byService: groupBy(all, (task) => task.serviceId),
+    byNode: Map.groupBy(current, (task) => task.nodeId),
+    byService: Map.groupBy(all, (task) => task.serviceId),
   };
   return {
     byNode: sorted(unsorted.byNode, before.byNode, before.unsorted?.byNode),

@@ -1,6 +1,5 @@
 import { isTerminal, isWanted, TASK_STATE_ORDER, type TaskState } from '../../../lib/domain/objects.ts';
 import { withoutTaskId } from '../../../lib/identifiers.ts';
-import { groupBy } from '../../../lib/lists.ts';
 import type { NodeRow, TaskRow } from '../../protocol.ts';
 
 /** The categories in which tasks are displayed. Each has a colour, an icon and a word. */
@@ -92,7 +91,7 @@ export function newestFirst(left: TaskRow, right: TaskRow): number {
 
 /** Groups the tasks of a service by slot, each with its predecessors, newest first. */
 export function slotsOf(tasks: readonly TaskRow[]): readonly (readonly TaskRow[])[] {
-  const slots = groupBy(tasks, slotKey);
+  const slots = Map.groupBy(tasks, slotKey);
   // Tasks that should run come first, then those that are stopping, then those that have ended.
   const order = (task: TaskRow): number => Number(hasEnded(task)) * 2 + Number(!isDesired(task));
   return [...slots.values()]

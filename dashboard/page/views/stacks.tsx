@@ -1,4 +1,3 @@
-import { groupBy } from '../../../lib/lists.ts';
 import type { StackSummary } from '../../../proto/generated/skep.js';
 import type { ServiceRow } from '../../protocol.ts';
 import { useLive } from '../live/live.ts';
@@ -34,7 +33,7 @@ export function StackState({
 export function StacksView() {
   const { answer, refusal, refresh } = useStacks();
   const { cluster, visitor } = useLive();
-  const ofStack = groupBy(byName(cluster.services), ({ stack }) => stack);
+  const ofStack = Map.groupBy(byName(cluster.services), ({ stack }) => stack);
   const servicesOf = ({ name }: StackSummary) => ofStack.get(name) ?? [];
   const stacks = answer?.stacks ?? [];
   const hasGit = stacks.some(({ repository }) => repository !== undefined);

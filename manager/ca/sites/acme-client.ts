@@ -3,9 +3,9 @@ import {
   createHmac,
   createPrivateKey,
   createPublicKey,
-  type JsonWebKey,
   type KeyObject,
   sign,
+  type webcrypto,
 } from 'node:crypto';
 import { SkepError, tryOr } from '../../../lib/errors.ts';
 import type {
@@ -128,7 +128,7 @@ interface RenewalInfo {
 const base64url = (data: string | Uint8Array): string => Buffer.from(data).toString('base64url');
 
 /** Returns the public key with its members in the order required for its thumbprint (RFC 7638). */
-function publicJwk(key: KeyObject): JsonWebKey {
+function publicJwk(key: KeyObject): webcrypto.JsonWebKey {
   const { crv = '', kty = '', x = '', y = '' } = createPublicKey(key).export({ format: 'jwk' });
   return { crv, kty, x, y };
 }
@@ -264,7 +264,7 @@ export function createAcmeClient({ server, account, ask, nowMs, signal }: AcmeCl
 }
 
 /** Returns the proof that the new account belongs to an existing customer (RFC 8555, section 7.3.4). */
-function externalAccountBinding({ keyId, key }: AccountBinding, jwk: JsonWebKey, url: string) {
+function externalAccountBinding({ keyId, key }: AccountBinding, jwk: webcrypto.JsonWebKey, url: string) {
   const head = base64url(JSON.stringify({ alg: 'HS256', kid: keyId, url }));
   const payload = base64url(JSON.stringify(jwk));
   const signature = createHmac('sha256', Buffer.from(key, 'base64url'))

@@ -86,7 +86,7 @@ export function commonNameOf(name: string): string {
 /** Returns the leaf followed by its intermediate certificates, in order. Omits the root, which clients have. */
 function chainOf(leaf: X509Certificate, all: readonly X509Certificate[]): readonly X509Certificate[] {
   const chain = [leaf];
-  for (let last = leaf; !isSignedBy(last, last); ) {
+  for (let last = leaf; !isSignedBy(last, last);) {
     const next = all.find((candidate) => !chain.includes(candidate) && isSignedBy(last, candidate));
     if (next === undefined || isSignedBy(next, next)) break;
     chain.push(next);
@@ -117,27 +117,32 @@ function requireUsableKey(key: KeyObject): void {
     throw refuse(`the RSA key has only ${bits} bits`, `${MIN_RSA_BITS} is the minimum`);
 }
 
+/** The signature of a self-signed certificate does not count. */
+function hasWeakHash(certificate: X509Certificate): boolean {
+  return /md[245]|sha1/i.test(certificate.signatureAlgorithm ?? '') && !isSignedBy(certificate, certificate);
+}
+
 /**
- * Throws if OpenSSL refuses a certificate of the chain at security level 2, which HAProxy has on Debian. OpenSSL itself
- * decides, as its rules have exceptions: for example, the signature of a self-signed certificate does not count.
+ * Throws if a certificate of the chain is too weak for security level 2 of OpenSSL, which HAProxy has on Debian. The
+ * OpenSSL of Node.js only judges the keys.
  */
 function requireStrongChain(chain: readonly X509Certificate[]): void {
   for (const [index, certificate] of chain.entries()) {
+    const name = `the ${index === 0 ? '' : 'intermediate '}certificate ${commonNameOf(certificate.subject)}`;
+    const remedy =
+      index === 0
+        ? 'ask its authority for a certificate with'
+        : 'remove it from the file if clients do not need it, or ask the authority for a chain with';
+    if (hasWeakHash(certificate)) {
+      throw refuse(
+        `${name} is signed with a weak hash, such as SHA-1 or MD5, which HAProxy and browsers refuse`,
+        `${remedy} SHA-256 or better`,
+      );
+    }
     try {
       createSecureContext({ cert: certificate.toString(), ciphers: 'DEFAULT:@SECLEVEL=2' });
     } catch (thrown) {
-      const name = `the ${index === 0 ? '' : 'intermediate '}certificate ${commonNameOf(certificate.subject)}`;
-      const remedy =
-        index === 0
-          ? 'ask its authority for a certificate with'
-          : 'remove it from the file if clients do not need it, or ask the authority for a chain with';
       const { code } = thrown as NodeJS.ErrnoException;
-      if (code === 'ERR_SSL_CA_MD_TOO_WEAK') {
-        throw refuse(
-          `${name} is signed with a weak hash, such as SHA-1 or MD5, which HAProxy and browsers refuse`,
-          `${remedy} SHA-256 or better`,
-        );
-      }
       if (code !== 'ERR_SSL_EE_KEY_TOO_SMALL') throw refuse(`OpenSSL refuses ${name}`, '', thrown);
       const { modulusLength, namedCurve = 'unknown' } = certificate.publicKey.asymmetricKeyDetails ?? {};
       const size = modulusLength === undefined ? `curve ${namedCurve}` : `${modulusLength} bits`;

@@ -5,7 +5,6 @@ import { nodeName } from '../../../lib/cluster/nodes.ts';
 import type { AlertChannel, Problem } from '../../../lib/domain/objects.ts';
 import { describeError } from '../../../lib/errors.ts';
 import { newId, shortId } from '../../../lib/identifiers.ts';
-import { groupBy } from '../../../lib/lists.ts';
 import type { Seams } from '../../../lib/seams.ts';
 import { HOUR_MS, MINUTE_MS } from '../../../lib/text/units.ts';
 import { createDelayedRun, pauseAfterMs, runPeriodically } from '../../../lib/time/timing.ts';
@@ -240,7 +239,7 @@ export function reportMissingLeader(
       silencedUntilMs(alertingOf(view).silences, problem, nowMs) === undefined;
     const channels = channelsOf(view).filter((channel) => passesFilter(channel, problem));
     const sendings = channels.flatMap((channel) =>
-      [...groupBy(receiversOf(channel), (one) => told.get(`${channel.id}/${one}`))].flatMap(
+      [...Map.groupBy(receiversOf(channel), (one) => told.get(`${channel.id}/${one}`))].flatMap(
         ([known, receivers]) => {
           if (known === undefined) return isDue ? tell(view, channel, receivers, { problem }) : [];
           return hasLeader ? tell(view, channel, receivers, { problem: known, endedAtMs: nowMs }) : [];

@@ -3,7 +3,6 @@
 import { type MomentStep, STEP_TIMEOUTS_MS } from '../../../lib/backups/moment-limits.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { createListeners } from '../../../lib/listeners.ts';
-import { groupBy } from '../../../lib/lists.ts';
 import type { Clock } from '../../../lib/seams.ts';
 import { until } from '../../../platform/until.ts';
 
@@ -65,7 +64,7 @@ export async function copyAtOneMoment<Result>(
 
   // Opening a storage takes memory and time, so each node opens one after the other, and before any pause.
   await Promise.all(
-    [...groupBy(copies, ({ member }) => member.nodeId).values()].map(async (ofNode) => {
+    [...Map.groupBy(copies, ({ member }) => member.nodeId).values()].map(async (ofNode) => {
       for (const copy of ofNode) {
         calls.push(begin(copy));
         await untilReady(copy, 'pause');

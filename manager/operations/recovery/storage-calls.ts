@@ -10,7 +10,6 @@ import {
 } from '../../../lib/backups/snapshots.ts';
 import { nodeName } from '../../../lib/cluster/nodes.ts';
 import { hasCode, toCancellation, tryOr } from '../../../lib/errors.ts';
-import { groupBy } from '../../../lib/lists.ts';
 import { MINUTE_MS } from '../../../lib/text/units.ts';
 import { until } from '../../../platform/until.ts';
 import type { RecoveryProgress, Storage } from '../../../proto/backup-messages.ts';
@@ -157,7 +156,7 @@ export async function forEachByNode<Item extends { readonly nodeId: string }>(
     const [oldest] = steps.values();
     if (oldest !== undefined) context.report(oldest);
   };
-  const queues = [...groupBy(items, ({ nodeId }) => nodeId).values()];
+  const queues = [...Map.groupBy(items, ({ nodeId }) => nodeId).values()];
   const errors: unknown[] = [];
   const drain = async (): Promise<void> => {
     for (let queue = queues.shift(); queue !== undefined; queue = queues.shift()) {

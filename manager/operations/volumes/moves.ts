@@ -115,7 +115,7 @@ async function copyInUse(move: Move, volume: Volume): Promise<void> {
 }
 
 async function copy(move: Move, volume: Volume, isFinal: boolean): Promise<void> {
-  for (let attempt = 1; ; ) {
+  for (let attempt = 1; ;) {
     try {
       return await copyOnce(move, volume, isFinal);
     } catch (thrown) {

@@ -165,7 +165,7 @@ export function encodeBatch(
     records.push(hardStateRecord(sealer, { ...hardState, commit }));
   }
   let last = lastIndex;
-  for (let position = 0; position < entries.length; ) {
+  for (let position = 0; position < entries.length;) {
     const count = countGroup(entries, position, last);
     const startsBatch = records.length === 0;
     records.push(encodeEntries(sealer, last, entries.slice(position, position + count), startsBatch));

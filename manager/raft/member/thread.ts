@@ -65,7 +65,7 @@ const START_ID_BYTES = 8;
 assert(parentPort !== null, 'the consensus runs in its own thread');
 const port = parentPort;
 const post = (message: FromConsensus, transfer: readonly ArrayBuffer[] = []): void =>
-  port.postMessage(message, transfer);
+  port.postMessage(message, [...transfer]);
 const log: Log = (level, message, fields = {}) => post({ kind: 'log', level, message, fields });
 
 async function start({ keys, ...plain }: ThreadData): Promise<void> {

@@ -2,7 +2,6 @@
 
 import type { Change, Deploy, Service, StoreObject } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
-import { groupBy } from '../../../lib/lists.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { isCommandJob } from '../../../lib/services/deploy-commands.ts';
 import { findObject } from '../../store/core/indexes.ts';
@@ -117,7 +116,7 @@ function exceededLimits(
   after: () => StoreView,
   sent: readonly Service[],
 ): readonly WriteFinding[] {
-  return [...groupBy(sent, (service) => limitedStackOf(view, service))].flatMap(([stack, [object]]) => {
+  return [...Map.groupBy(sent, (service) => limitedStackOf(view, service))].flatMap(([stack, [object]]) => {
     const error = stack && limitRefusal(view, after(), stack);
     return object && error
       ? { class: 'invalid', code: 'stack-limit', message: error.message, object, error }

@@ -31,12 +31,7 @@ import { requirePossibleIngress } from '../web/swarm-ingress-rules.ts';
 import type { Writer } from './service-table.ts';
 
 export type ObjectCode =
-  | 'malformed'
-  | 'name-taken'
-  | 'subnet-taken'
-  | 'fixed-setting'
-  | 'unsupported-setting'
-  | 'lost-quorum';
+  'malformed' | 'name-taken' | 'subnet-taken' | 'fixed-setting' | 'unsupported-setting' | 'lost-quorum';
 
 interface ObjectWrite<Value> {
   /** The state before the write. */

@@ -48,7 +48,7 @@ export function withoutRefused(
   nowMs: number,
 ): readonly Change[] {
   // Each round takes out one object, since the others may have collided with it, or relied on its change.
-  for (let changes = decided; ; ) {
+  for (let changes = decided; ;) {
     const [refusal] = checkWrite(view, changes, { writer: 'leader' });
     if (refusal?.class !== 'invalid') return changes;
     const { object, message } = refusal;

@@ -17,7 +17,7 @@ import {
   isWebService,
   webSettingsOf,
 } from '../../../lib/ingress/ingress.ts';
-import { groupBy, shortList } from '../../../lib/lists.ts';
+import { shortList } from '../../../lib/lists.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { awaitedParts, ownParts } from '../../../lib/services/deploys.ts';
 import { isSameTaskButForContents } from '../../../lib/services/file-versions.ts';
@@ -157,7 +157,7 @@ function takerFinder(
     const earlier = earlierClaims(name);
     return claimsOf(service.spec).flatMap((claim) => (earlier.includes(claim) ? [] : { claim, service }));
   });
-  const byClaim = groupBy(taken, ({ claim }) => claim);
+  const byClaim = Map.groupBy(taken, ({ claim }) => claim);
   return ({ spec }) =>
     earlierClaims(spec.name)
       .filter((claim) => !claimsOf(spec).includes(claim))
@@ -287,7 +287,7 @@ export function automaticRollback(view: StoreView, context: RuleContext, failed:
   if (failed.wayBack === 'first') return staying('this is the first deploy');
   if (failed.wayBack !== 'recorded') return staying('the deploy is too large');
   const undone = withOvertaken(view, failed);
-  const records = groupBy(undone.flatMap(recordedServices), ({ name }) => name);
+  const records = Map.groupBy(undone.flatMap(recordedServices), ({ name }) => name);
   const keptIds = takenOverIds(view, failed);
   const replaced = changedAgain(view, undone, records, keptIds);
   if (failed.scope === 'service' && replaced.length > 0)

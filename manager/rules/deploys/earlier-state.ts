@@ -10,7 +10,6 @@ import type {
 } from '../../../lib/domain/objects.ts';
 import { heldAddresses } from '../../../lib/ingress/domain-moves.ts';
 import { claimedAddresses } from '../../../lib/ingress/ingress.ts';
-import { groupBy } from '../../../lib/lists.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import {
   changedContents,
@@ -210,7 +209,7 @@ export function earlierState(
     }
   }
   const pasts = [
-    ...groupBy(
+    ...Map.groupBy(
       records.flatMap((record) => record.services),
       ({ name }) => name.toLowerCase(),
     ),

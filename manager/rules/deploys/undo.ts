@@ -20,7 +20,6 @@ import {
 } from '../../../lib/ingress/domain-moves.ts';
 import { claimedAddresses, isWebService } from '../../../lib/ingress/ingress.ts';
 import { withNewestLists } from '../../../lib/ingress/kept-access.ts';
-import { groupBy } from '../../../lib/lists.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { awaitedParts } from '../../../lib/services/deploys.ts';
 import { fileIdOf, filesOfSpec, versionOf, withSecretsOf } from '../../../lib/services/file-versions.ts';
@@ -369,7 +368,7 @@ function returnServices(undoing: Undoing): void {
 
 /** A pruned service may have lost access with the deploy, so only the record tells what does not return. */
 function warnOfNarrowed({ undone, draft, warnings }: Undoing): void {
-  for (const [name, [first]] of groupBy(undone.flatMap(recordedServices), (one) => one.name)) {
+  for (const [name, [first]] of Map.groupBy(undone.flatMap(recordedServices), (one) => one.name)) {
     const [service] = draft.view.servicesBy.named(name);
     if (first?.change !== 'removed' || first.before === undefined || service === undefined) continue;
     const said = keptAccessWarnings(first.before, mapRoutes(service.spec, withoutMove));

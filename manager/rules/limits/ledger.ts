@@ -12,7 +12,6 @@ import {
   type Task,
   type TaskSpec,
 } from '../../../lib/domain/objects.ts';
-import { groupBy } from '../../../lib/lists.ts';
 import { createPlacementCheck } from '../../../lib/placement/placement-check.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { jobOf, scheduleOf } from '../../../lib/schedules/schedule.ts';
@@ -119,7 +118,7 @@ function roomOf(
 /** Returns the sizes of the replicas that already have the version of their service, and so keep their defaults. */
 export function settledSizes(view: StoreView, limits: StackLimits, service: Service): readonly StackAmount[] {
   if (jobOf(service.spec) !== undefined) return [];
-  return [...groupBy(view.tasksOfService(service.id), (task) => slotKey(service, task)).values()]
+  return [...Map.groupBy(view.tasksOfService(service.id), (task) => slotKey(service, task)).values()]
     .flatMap((slot) => holdersOf(view, service, slot).at(-1) ?? [])
     .filter(
       ({ spec, specVersion }) => specVersion === service.specVersion || isSameData(spec, service.spec.task),
@@ -143,7 +142,7 @@ function openAccount(view: StoreView, stack: LimitedStack, service: Service): Ac
   const replicas = mode.kind === 'replicated' ? mode.replicas : Infinity;
   const { kind } = phaseOf(service);
   const isPaused = kind === 'paused' || kind === 'command-failed' || kind === 'rollback-paused';
-  const slots = groupBy(view.tasksOfService(id), (task) => slotKey(service, task));
+  const slots = Map.groupBy(view.tasksOfService(id), (task) => slotKey(service, task));
   const rooms = [...slots.values()].map((slot) =>
     roomOf({ service, limits, isPaused }, holdersOf(view, service, slot)),
   );

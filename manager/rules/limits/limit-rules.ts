@@ -9,7 +9,6 @@ import {
   type TaskSpec,
 } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, invalidArgument } from '../../../lib/errors.ts';
-import { groupBy } from '../../../lib/lists.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { isCommandJob } from '../../../lib/services/deploy-commands.ts';
 import { amountText, largestOf, NO_AMOUNT, sizeOf, sumOf } from '../../../lib/services/stack-limits.ts';
@@ -112,7 +111,7 @@ function versionsOf(view: StoreView, name: string): readonly (readonly ServiceSp
     .ofStack(name)
     .flatMap(({ packedRecord }) => (packedRecord === '' ? [] : unpackRecord(packedRecord).services))
     .flatMap(({ before }) => before ?? []);
-  return [...groupBy([...ofServices, ...ofDeploys.reverse()], (spec) => spec.name).values()];
+  return [...Map.groupBy([...ofServices, ...ofDeploys.reverse()], (spec) => spec.name).values()];
 }
 
 function formerNeedOf(view: StoreView, stack: LimitedStack): StackAmount {

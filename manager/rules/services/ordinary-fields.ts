@@ -9,7 +9,6 @@ import {
   type ServiceSpec,
   type TaskSpec,
 } from '../../../lib/domain/objects.ts';
-import { groupBy } from '../../../lib/lists.ts';
 import { ownEntry } from '../../../lib/same-data.ts';
 import { isReleasing } from '../../../lib/services/release.ts';
 import { WEB_REQUEST_FIELDS } from '../../../lib/settings/web-requests.ts';
@@ -146,7 +145,7 @@ const TASK: FieldTable = {
 
 /** Allows any value at each of the paths. */
 function freePaths(paths: readonly (readonly string[])[]): FieldTable {
-  const entries = [...groupBy(paths, ([field = '']) => field)].map(([field, own]) => {
+  const entries = [...Map.groupBy(paths, ([field = '']) => field)].map(([field, own]) => {
     const below = own.map((path) => path.slice(1)).filter(({ length }) => length > 0);
     return [field, below.length === 0 || freePaths(below)];
   });

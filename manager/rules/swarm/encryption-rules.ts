@@ -3,7 +3,7 @@ import { nodeName } from '../../../lib/cluster/nodes.ts';
 import { nodeHas } from '../../../lib/domain/abilities.ts';
 import type { ClusterSpec, Node } from '../../../lib/domain/objects.ts';
 import { failedPrecondition } from '../../../lib/errors.ts';
-import { groupBy, shortList } from '../../../lib/lists.ts';
+import { shortList } from '../../../lib/lists.ts';
 import type { StoreView } from '../../store/store.ts';
 
 /** Returns `requested` with the stored setting if it has none. `false` is not stored, so earlier versions can return. */
@@ -27,7 +27,7 @@ function obstacleOf(node: Node): keyof typeof REMEDIES | undefined {
 /** Throws FAILED_PRECONDITION if the update switches encryption on, and a node could not follow now or on its return. */
 export function requirePossibleEncryption(view: StoreView, spec: ClusterSpec): void {
   if (spec.encrypt !== true || view.cluster?.spec.encrypt === true) return;
-  const groups = [...groupBy(view.nodes.values(), obstacleOf)].flatMap(([obstacle, nodes]) =>
+  const groups = [...Map.groupBy(view.nodes.values(), obstacleOf)].flatMap(([obstacle, nodes]) =>
     obstacle === undefined ? [] : [{ obstacle, names: shortList(nodes.map(nodeName)) }],
   );
   if (groups.length === 0) return;

@@ -11,7 +11,7 @@ import {
 import { taskName } from '../../../lib/identifiers.ts';
 import { claimOf } from '../../../lib/ingress/domain.ts';
 import { GIVEN_UP, movingRoutes } from '../../../lib/ingress/domain-moves.ts';
-import { groupBy, shortList } from '../../../lib/lists.ts';
+import { shortList } from '../../../lib/lists.ts';
 import { nodeMatches, parseConstraints } from '../../../lib/placement/placement.ts';
 import { createPlacementCheck } from '../../../lib/placement/placement-check.ts';
 import { scheduleOf } from '../../../lib/schedules/schedule.ts';
@@ -141,7 +141,7 @@ function slotKey(task: Task): string {
 function groupBySlot(tasks: readonly Task[]): ReadonlyMap<string, readonly Task[]> {
   const remaining = tasks.filter(({ desiredState }) => desiredState !== 'REMOVE');
   // The order of the store also holds if the clock of a leader was wrong.
-  return groupBy(remaining.reverse(), slotKey);
+  return Map.groupBy(remaining.reverse(), slotKey);
 }
 
 /**

@@ -1,6 +1,5 @@
 import { nodeHas } from '../../../lib/domain/abilities.ts';
 import type { Node } from '../../../lib/domain/objects.ts';
-import { groupBy } from '../../../lib/lists.ts';
 import type { StoreView } from '../../store/store.ts';
 import { lastGoodOf, recoveryOf } from '../swarm/recovery.ts';
 import { volumeOn } from './node-volumes.ts';
@@ -24,7 +23,7 @@ function stampsByIdentity(view: StoreView) {
     const id = 'kind' in backup ? good?.backupId.slice(0, 8) : undefined;
     return good?.stamps?.map((stamp) => ({ ...stamp, id, endedAtMs: good.endedAtMs })) ?? [];
   });
-  return groupBy(
+  return Map.groupBy(
     stamps.sort((left, right) => right.stampMs - left.stampMs),
     ({ identity }) => identity,
   );

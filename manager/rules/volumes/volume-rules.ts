@@ -2,7 +2,6 @@ import { nodeName } from '../../../lib/cluster/nodes.ts';
 import { nodeHas } from '../../../lib/domain/abilities.ts';
 import type { Change, Node, Volume, VolumeMove } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, invalidArgument, notFound, SkepError } from '../../../lib/errors.ts';
-import { groupBy } from '../../../lib/lists.ts';
 import { nodeMatches, parseConstraints } from '../../../lib/placement/placement.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { hiddenInVolume } from '../../../lib/services/hidden-volumes.ts';
@@ -427,7 +426,7 @@ export function listClusterVolumes(view: StoreView): readonly ClusterVolume[] {
   for (const node of view.nodes.values()) {
     for (const name of node.description?.volumes ?? []) if (!isStandbyOn(view, name, node)) add(name, node);
   }
-  const reported = groupBy(rows, ({ name }) => name);
+  const reported = Map.groupBy(rows, ({ name }) => name);
   for (const { spec, nodeId } of view.volumes.values()) {
     const isListed = reported.get(spec.name)?.some((row) => nodeId === '' || row.nodeId === nodeId);
     if (!isListed) add(spec.name, view.nodes.get(nodeId));

@@ -9,7 +9,7 @@ import {
   type Volume,
 } from '../../../lib/domain/objects.ts';
 import { taskName } from '../../../lib/identifiers.ts';
-import { addValue, groupBy, type Multimap } from '../../../lib/lists.ts';
+import { addValue, type Multimap } from '../../../lib/lists.ts';
 import { nodeMatches, parseConstraints } from '../../../lib/placement/placement.ts';
 import { maxReplicasOf } from '../../../lib/services/autoscale.ts';
 import { REFERENCES, specsInUse } from '../../../lib/services/references.ts';
@@ -99,7 +99,7 @@ function indexMounts(services: Services['services']): (name: string) => readonly
   const mounts = all.flatMap(({ service, spec }) =>
     REFERENCES.volume(spec).map((source) => ({ source, service })),
   );
-  const bySource = groupBy(mounts, ({ source }) => source);
+  const bySource = Map.groupBy(mounts, ({ source }) => source);
   const withTemplates = all.filter(({ spec }) => hasVolumeTemplates(spec.task));
   return (name) => {
     const matching = withTemplates.filter(

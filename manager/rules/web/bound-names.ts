@@ -10,7 +10,6 @@ import { isWebService } from '../../../lib/ingress/ingress.ts';
 import { stackKeyOf } from '../../../lib/ingress/named-services.ts';
 import { findName, namesOfStacks, UNKNOWN_GUARDS } from '../../../lib/ingress/references.ts';
 import { createNameFinder } from '../../../lib/ingress/route-table.ts';
-import { groupBy } from '../../../lib/lists.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
 import type { Draft } from '../../store/core/draft.ts';
@@ -59,7 +58,7 @@ type Deployers = readonly (readonly Right[])[];
 export function deployersOf({ cluster, repositories }: StoreView): Deployers {
   const grants = accessOf(cluster).grants.filter(({ right }) => allows(right, 'deploy'));
   return [
-    ...[...groupBy(grants, ({ grantee }) => `${grantee.kind}:${grantee.name}`).values()]
+    ...[...Map.groupBy(grants, ({ grantee }) => `${grantee.kind}:${grantee.name}`).values()]
       .map((own) => own.map(({ right }) => right))
       .filter((rights) => !rights.some(isForSwarm)),
     ...[...repositories.values()]

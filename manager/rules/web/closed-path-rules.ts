@@ -26,7 +26,6 @@ import { isSameAddress } from '../../../lib/ingress/matches.ts';
 import type { RouteTable } from '../../../lib/ingress/route-table.ts';
 import { routeTable } from '../../../lib/ingress/route-table.ts';
 import { traefikLabelsOf } from '../../../lib/ingress/traefik-labels.ts';
-import { groupBy } from '../../../lib/lists.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { isSameTaskButForContents } from '../../../lib/services/file-versions.ts';
 import { mayServePrevious } from '../../../lib/services/release.ts';
@@ -143,7 +142,7 @@ function isRepaired(
 
 /** Returns the idle paths beyond the limits. The stack that has the most gives up its oldest. */
 function surplusOf(idle: readonly ClosedPath[]): readonly ClosedPath[] {
-  const stacks = [...groupBy(idle, ({ stack }) => stack).values()];
+  const stacks = [...Map.groupBy(idle, ({ stack }) => stack).values()];
   const ranked = stacks.flatMap((own) => own.map((path, at) => ({ path, newer: own.length - 1 - at })));
   return ranked
     .reverse()

@@ -89,7 +89,7 @@ export function decodeHeader(block: Buffer): TarMember | null {
 export function decodePaxRecords(bytes: Buffer): ReadonlyMap<string, string> {
   const records = new Map<string, string>();
   const text = bytes.toString('latin1');
-  for (let start = 0; start < text.length; ) {
+  for (let start = 0; start < text.length;) {
     const space = text.indexOf(' ', start);
     const digits = space < 0 ? '' : text.slice(start, space);
     const end = start + Number(digits);

@@ -178,7 +178,9 @@ export async function startBuildNode(): Promise<BuildNode> {
 
 /** Returns the paths of all files and folders below a folder. */
 export function pathsBelow(folder: string): readonly string[] {
-  return readdirSync(folder, { recursive: true, withFileTypes: true }).map((entry) =>
-    join(entry.parentPath, entry.name),
-  );
+  // The option `recursive` would follow links.
+  return readdirSync(folder, { withFileTypes: true }).flatMap((entry) => {
+    const path = join(folder, entry.name);
+    return entry.isDirectory() ? [path, ...pathsBelow(path)] : [path];
+  });
 }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { builtDocument } from '../../../agent/builder/built-document.ts';
 import { type CacheRecord, parseCacheRecord, recordsToDrop } from '../../../agent/builder/core/cache-plan.ts';
 import { createOutputTail } from '../../../agent/builder/run-step.ts';
@@ -32,9 +32,9 @@ const stageLists = fc
   );
 
 describe('the stages of a build', () => {
-  it('start after their dependencies, within the limit of parallel stages, until all are done', () => {
-    fc.assert(
-      fc.property(stageLists, fc.infiniteStream(fc.nat()), (stages, choices) => {
+  it('start after their dependencies, within the limit of parallel stages, until all are done', async () => {
+    await fc.assert(
+      fc.property(stageLists, fc.iterator(fc.nat(), { minLength: Infinity }), (stages, choices) => {
         const states = new Map<number, StagePhase>(stages.map(({ index }) => [index, 'waiting']));
         for (let left = stages.length; left > 0; left--) {
           for (const index of stagesToStart(stages, states)) {
@@ -44,7 +44,7 @@ describe('the stages of a build', () => {
           }
           const running = [...states].filter(([, state]) => state === 'running').map(([index]) => index);
           assert.ok(running.length > 0 && running.length <= MAX_STAGES_AT_ONCE);
-          const ending = running[choices.next().value % running.length];
+          const ending = running[(choices.next().value ?? 0) % running.length];
           states.set(ending ?? 0, 'done');
         }
         assert.ok([...states.values()].every((state) => state === 'done'));

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { decodeNames, encodeNames, pathArgument } from '../../../agent/builder/core/file-name.ts';
 
 describe('file names', () => {
@@ -9,8 +9,8 @@ describe('file names', () => {
     assert.deepEqual(decodeNames(bytes).split('\0'), ['käse', 'k\udce4se', 'end']);
   });
 
-  it('are the same bytes after decoding and encoding', () => {
-    fc.assert(
+  it('are the same bytes after decoding and encoding', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 40 }), (given) => {
         const bytes = Buffer.from(given);
         assert.deepEqual(encodeNames(decodeNames(bytes)), bytes);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { endedAddresses } from '../../../agent/network/connections/core/stale-connections.ts';
 import {
   createNetworkStateNarrower,
@@ -71,8 +71,8 @@ const BACKEND: BackendItem = {
 };
 
 describe('reducing two network states to their differences', () => {
-  it('does not change the difference between their plans', () => {
-    fc.assert(
+  it('does not change the difference between their plans', async () => {
+    await fc.assert(
       fc.property(pairArbitrary, ({ before, after }) => {
         const narrow = narrowNetworkStates(before, after);
         assert.deepEqual(scriptLines(narrow.before, narrow.after), scriptLines(before, after));
@@ -82,8 +82,8 @@ describe('reducing two network states to their differences', () => {
     );
   });
 
-  it('needs only the changed tasks for routes and connections', () => {
-    fc.assert(
+  it('needs only the changed tasks for routes and connections', async () => {
+    await fc.assert(
       fc.property(pairArbitrary, ({ before, after }) => {
         const tasks = narrowToTasks(before, after);
         assert.deepEqual(routeChanges(tasks.before, tasks.after), routeChanges(before, after));
@@ -96,8 +96,8 @@ describe('reducing two network states to their differences', () => {
     assert.deepEqual(narrowToTasks(before, { ...before, backends: [heir, other] }).after.backends, [heir]);
   });
 
-  it('needs only the peers of those tasks, and none for the mesh', () => {
-    fc.assert(
+  it('needs only the peers of those tasks, and none for the mesh', async () => {
+    await fc.assert(
       fc.property(pairArbitrary, ({ before, after }) => {
         const tasks = narrowToTasks(before, after);
         const routed = narrowToPeers(tasks, FACTS.nodeId, [
@@ -111,8 +111,8 @@ describe('reducing two network states to their differences', () => {
     );
   });
 
-  it('works for a sequence of pairs, also if some states between them are missing', () => {
-    fc.assert(
+  it('works for a sequence of pairs, also if some states between them are missing', async () => {
+    await fc.assert(
       fc.property(fc.array(pairArbitrary, { maxLength: 5 }), (pairs) => {
         const narrow = createNetworkStateNarrower();
         for (const { before, after } of pairs) {

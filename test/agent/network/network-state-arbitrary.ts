@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { NetworkState } from '../../../lib/domain/assignment.ts';
 
 const NODES = ['n1', 'n2', 'n3', 'n4'];

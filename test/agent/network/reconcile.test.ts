@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { KernelLink, KernelState } from '../../../agent/network/core/kernel-state.ts';
 import { MAIN_TABLE, taskLinkIndex, taskLinkName, taskMac } from '../../../agent/network/core/names.ts';
 import { EMPTY_PLAN, planNode } from '../../../agent/network/core/node-plan.ts';
@@ -36,8 +36,8 @@ const applyPlan = (state: KernelState, plan: Parameters<typeof reconcile>[0]) =>
 };
 
 describe('reconciling the kernel with the plan of a node', () => {
-  it('needs no further changes after one run, from any earlier state', () => {
-    fc.assert(
+  it('needs no further changes after one run, from any earlier state', async () => {
+    await fc.assert(
       fc.property(networkStateArbitrary, networkStateArbitrary, (earlier, later) => {
         const plan = planNode(later, FACTS);
         const after = applyPlan(applyPlan(foreign, planNode(earlier, FACTS)), plan);
@@ -46,8 +46,8 @@ describe('reconciling the kernel with the plan of a node', () => {
     );
   });
 
-  it('needs no changes for the state that a plan predicts', () => {
-    fc.assert(
+  it('needs no changes for the state that a plan predicts', async () => {
+    await fc.assert(
       fc.property(networkStateArbitrary, (networkState) => {
         const plan = planNode(networkState, FACTS);
         assert.deepEqual(reconcile(plan, stateOfPlan(plan, foreign.links)), { additions: [], removals: [] });
@@ -55,8 +55,8 @@ describe('reconciling the kernel with the plan of a node', () => {
     );
   });
 
-  it('plans no IPv6 configuration if the kernel has no IPv6', () => {
-    fc.assert(
+  it('plans no IPv6 configuration if the kernel has no IPv6', async () => {
+    await fc.assert(
       fc.property(networkStateArbitrary, (networkState) => {
         const { addresses, routes, neighbours, rules, taskAddresses } = planNode(
           networkState,
@@ -93,8 +93,8 @@ describe('reconciling the kernel with the plan of a node', () => {
     assert.equal(touched('02:00:00:00:00:09').length, 1);
   });
 
-  it('creates no routes to local networks of other nodes', () => {
-    fc.assert(
+  it('creates no routes to local networks of other nodes', async () => {
+    await fc.assert(
       fc.property(networkStateArbitrary, (networkState) => {
         const networks = networkState.networks.map((network) => ({
           ...network,
@@ -110,8 +110,8 @@ describe('reconciling the kernel with the plan of a node', () => {
     );
   });
 
-  it('does not change foreign configuration, and can remove everything that it created', () => {
-    fc.assert(
+  it('does not change foreign configuration, and can remove everything that it created', async () => {
+    await fc.assert(
       fc.property(networkStateArbitrary, (networkState) => {
         const used = applyPlan(foreign, planNode(networkState, FACTS));
         const empty = applyPlan(used, EMPTY_PLAN);

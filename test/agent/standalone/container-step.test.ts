@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   afterExit,
   afterFailedStart,
@@ -49,8 +49,8 @@ function apply(world: ContainerWorld, events: readonly Event[]): void {
 }
 
 describe('a standalone container', () => {
-  it('never runs twice at the same time, and reaches a stable state after any events', () => {
-    fc.assert(
+  it('never runs twice at the same time, and reaches a stable state after any events', async () => {
+    await fc.assert(
       fc.property(ruleArbitrary, fc.boolean(), eventLists, (rule, autoRemove, events) => {
         const world = new ContainerWorld(madeContainer(rule, autoRemove && rule.name === 'no'));
         apply(world, events);
@@ -60,7 +60,7 @@ describe('a standalone container', () => {
     );
   });
 
-  it('stays stopped after the user stopped it, until the user or, with `always`, a reboot starts it', () => {
+  it('stays stopped after the user stopped it, until the user or, with `always`, a reboot starts it', async () => {
     const otherEvents = fc.array(
       fc.oneof(
         fc.constant<Event>((world) => world.crash()),
@@ -73,7 +73,7 @@ describe('a standalone container', () => {
         }),
       ),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(ruleArbitrary, eventLists, otherEvents, (rule, before, after) => {
         const world = new ContainerWorld(madeContainer(rule));
         apply(world, before);
@@ -88,9 +88,9 @@ describe('a standalone container', () => {
     );
   });
 
-  it('restarts with `always` and `unless-stopped` after every exit or reboot, once the restart delay is over', () => {
+  it('restarts with `always` and `unless-stopped` after every exit or reboot, once the restart delay is over', async () => {
     const rules = fc.constantFrom<RestartRule>(ALWAYS, { name: 'unless-stopped', maxRetries: 0 });
-    fc.assert(
+    await fc.assert(
       fc.property(rules, eventLists, fc.boolean(), (rule, before, isReboot) => {
         const world = new ContainerWorld(madeContainer(rule));
         apply(world, before);
@@ -107,8 +107,8 @@ describe('a standalone container', () => {
     );
   });
 
-  it('is removed after its exit with --rm, also if the daemon crashes', () => {
-    fc.assert(
+  it('is removed after its exit with --rm, also if the daemon crashes', async () => {
+    await fc.assert(
       fc.property(fc.nat({ max: 8 }), fc.boolean(), (steps, isReboot) => {
         const world = new ContainerWorld(madeContainer(NEVER, true));
         world.want('running');
@@ -124,8 +124,8 @@ describe('a standalone container', () => {
     );
   });
 
-  it('is removed by force while it runs, also if the daemon crashes or the machine reboots', () => {
-    fc.assert(
+  it('is removed by force while it runs, also if the daemon crashes or the machine reboots', async () => {
+    await fc.assert(
       fc.property(ruleArbitrary, fc.nat({ max: 8 }), fc.boolean(), (rule, steps, isReboot) => {
         const world = new ContainerWorld(madeContainer(rule));
         world.want('running');

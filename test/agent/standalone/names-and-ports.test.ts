@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { isLocalContainerId } from '../../../agent/containers/core/container-ids.ts';
 import {
   freePort,
@@ -68,10 +68,10 @@ describe('a published port', () => {
     want('', { ...used, hostPort: 81 });
   });
 
-  it('is chosen from the free ports, until none is left', () => {
+  it('is chosen from the free ports, until none is left', async () => {
     const fraction = fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true });
     const ports = fc.array(fc.integer({ min: 49_153, max: 65_535 }), { maxLength: 50 });
-    fc.assert(
+    await fc.assert(
       fc.property(fraction, ports, (start, taken) => {
         const list = taken.map((hostPort) => ({ ...used, hostPort }));
         const found = freePort({ protocol: 'tcp', hostAddress: '' }, list, start);

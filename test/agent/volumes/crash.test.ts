@@ -19,7 +19,6 @@ const KILLED_AFTER_FILES = [0, 1, 100, FILES - 1, FILES];
 /** Starts a daemon as a process that fills the volume `db`, then creates `other`, and continues to run. */
 function startDaemon(place: VolumePlace, layer: string): ChildProcess {
   const script = join(place.folder, 'fill.mjs');
-  // The source files need tsx, the built files do not.
   const suffix = extname(import.meta.filename);
   const modulePath = join(import.meta.dirname, `../../../agent/volumes/volume-store${suffix}`);
   writeFileSync(
@@ -32,8 +31,7 @@ function startDaemon(place: VolumePlace, layer: string): ChildProcess {
      await store.create({ name: 'other', driver: '', labels: {} });
      setInterval(() => {}, 1000);`,
   );
-  const loader = suffix === '.ts' ? ['--import', 'tsx'] : [];
-  return spawn(process.execPath, [...loader, script], { stdio: ['ignore', 'ignore', 'inherit'] });
+  return spawn(process.execPath, [script], { stdio: ['ignore', 'ignore', 'inherit'] });
 }
 
 function filesSoFar(place: VolumePlace): number {

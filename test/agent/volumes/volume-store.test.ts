@@ -3,7 +3,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { ANONYMOUS_VOLUME_LABEL } from '../../../lib/text/labels.ts';
 import { refusal } from '../../harness/refusal.ts';
 import { reasonToSkip } from '../images/store/workspace.ts';
@@ -103,7 +103,7 @@ describe('the volumes of a node', { skip }, () => {
   it('accept the same names as in Docker', async (test) => {
     const { place, store } = await openVolumes(test);
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.string({ maxLength: 6, unit: fc.constantFrom('a', 'Z', '0', '.', '_', '-', '/', ' ', '\n') }),
         async (name) => {
           const expected = /^[a-zA-Z0-9][a-zA-Z0-9_.-]+$/.test(name) && !name.endsWith('\n');

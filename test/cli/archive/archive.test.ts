@@ -15,7 +15,7 @@ import {
 } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { packTree } from '../../../cli/archive/pack-tree.ts';
 import { unpackTree } from '../../../cli/archive/unpack-tree.ts';
 import {
@@ -74,7 +74,7 @@ describe('a tar header', () => {
 
   it('keeps all its fields when it is encoded and decoded again', async () => {
     await fc.assert(
-      fc.asyncProperty(anyMember, fc.integer({ min: 1, max: 1_500 }), async (member, pieceBytes) => {
+      fc.property(anyMember, fc.integer({ min: 1, max: 1_500 }), async (member, pieceBytes) => {
         // Only regular files have data after the header, so other types are encoded as links.
         const sizeless = { ...member, type: member.type === '0' ? '2' : member.type };
         const archive = Buffer.concat([encodeHeader(sizeless), TAR_END]);

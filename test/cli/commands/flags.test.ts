@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { parseSince, parseTail } from '../../../cli/commands/options.ts';
 import { parseScale } from '../../../cli/commands/service/update.ts';
 import { parseLabels, refuseValue } from '../../../cli/flag-values.ts';
@@ -26,9 +26,9 @@ describe('parsers of flags', () => {
     assert.throws(() => splitWords('echo "open'), UsageError);
   });
 
-  it('restore all quoted words', () => {
+  it('restore all quoted words', async () => {
     const quoted = (word: string) => `'${word.replaceAll("'", "'\\''")}'`;
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.string()), (words) => {
         assert.deepEqual(splitWords(words.map(quoted).join(' ')), words);
       }),

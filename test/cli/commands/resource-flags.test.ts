@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   addCreateOptions,
   addUpdateOptions,
@@ -238,10 +238,10 @@ describe('privileges, devices and control groups of a service', () => {
 });
 
 describe('a device argument', () => {
-  it('is parsed from its own formatted text', () => {
+  it('is parsed from its own formatted text', async () => {
     const path = fc.stringMatching(/^\/[a-z/]{1,12}$/);
     const permissions = fc.constantFrom('r', 'w', 'm', 'rw', 'rm', 'wm', 'rwm', 'mr');
-    fc.assert(
+    await fc.assert(
       fc.property(path, path, permissions, (pathOnHost, pathInContainer, given) => {
         const mapping = { pathOnHost, pathInContainer, permissions: given };
         assert.deepEqual(parseDevice(formatDevice(mapping)), mapping);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 import {
   applyProgress,
@@ -58,8 +58,8 @@ describe('the progress of a transfer on a terminal', () => {
     assert.deepEqual(lines, ['8 of 10 layers are ready', '888888888888: Waiting', '999999999999: Waiting']);
   });
 
-  it('never fills the last column', () => {
-    fc.assert(
+  it('never fills the last column', async () => {
+    await fc.assert(
       fc.property(
         fc.nat(1e12),
         fc.nat(1e12),

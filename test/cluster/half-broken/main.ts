@@ -5,7 +5,6 @@ import assert from 'node:assert/strict';
 import { readFile, readlink } from 'node:fs/promises';
 import { parseArgs } from 'node:util';
 import { signalProcess } from '../../../agent/network/ingress/haproxy-process.ts';
-import { groupBy } from '../../../lib/lists.ts';
 import { readPids } from '../../../platform/host-facts/port-holders.ts';
 import { hostPaths } from '../../../playground/core/names.ts';
 import { cutHostPartly, freezeHost, killHost, pauseHost, thawHost } from '../../../playground/playground.ts';
@@ -114,7 +113,7 @@ function judge(row: Row, { attempts, messages }: Scene, faultAtMs: number): read
     return atMs >= faultAtMs + (maySettle ? SETTLE_MS : 0);
   });
   const problems = counted.some(({ kind }) => kind === 'change') ? [] : ['no change has ended'];
-  for (const [kind, all] of groupBy(counted, (attempt) => attempt.kind)) {
+  for (const [kind, all] of Map.groupBy(counted, (attempt) => attempt.kind)) {
     const failed = all.filter(({ isGood }) => !isGood);
     const slow = all.filter(({ isGood, tookMs }) => isGood && tookMs > SLOW_MS);
     console.log(`  ${kind}: of ${all.length}, ${failed.length} failed and ${slow.length} were slow`);

@@ -13,7 +13,7 @@ const { values } = parseArgs({
   },
 });
 console.log(`--seed ${values.seed}`);
-const ways = [...waysOf(Number(values.seed), Number(values.sequences)).entries()];
+const ways = [...(await waysOf(Number(values.seed), Number(values.sequences))).entries()];
 const cluster = await bringUp('changes', { managers: 1, workers: 1 });
 let different = 0;
 try {

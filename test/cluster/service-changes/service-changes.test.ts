@@ -19,7 +19,7 @@ describe('a service after several changes', { skip: whyNoDocker() }, () => {
   after(() => cluster?.close());
 
   it('equals a service that was created with the final settings', async () => {
-    const ways = [...waysOf(SEED, SEQUENCES)];
+    const ways = [...(await waysOf(SEED, SEQUENCES))];
     const rows = Array.from({ length: AT_ONCE }, async (_, row) => {
       const site = await prepareSite(cluster, row);
       const differences: string[] = [];

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Task } from '../../../lib/domain/objects.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { readHierarchies } from '../../../playground/cgroup.ts';
@@ -104,7 +104,7 @@ const anyWay: fc.Arbitrary<Way> = fc.boolean().chain((isStack) => {
 });
 
 /** Returns sequences that only depend on the seed. */
-export function waysOf(seed: number, count: number): readonly Way[] {
+export function waysOf(seed: number, count: number): Promise<readonly Way[]> {
   return fc.sample(anyWay, { seed, numRuns: count });
 }
 

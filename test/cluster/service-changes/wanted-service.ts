@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 /** The settings of a service. All of them are visible in its tasks or from outside. */
 export interface WantedService {

@@ -1,4 +1,4 @@
-import { mkdir, rm, symlink } from 'node:fs/promises';
+import { mkdir } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { pathExists } from '../../../platform/files.ts';
@@ -11,14 +11,14 @@ export const SECOND_RELEASE = 'fee407b8';
 export const THIRD_RELEASE = '7c07d153';
 export const FOURTH_RELEASE = '3d8b41f8';
 const BUILD_TIMEOUT_MS = 600_000;
-/** The folders of the native programs differ between releases. */
+/** The npm packages, and the folders of the native programs, differ between releases. */
 const BUILD_SCRIPT = `project=$1 commit=$2 root=$3 extent=$4
 [ ! -e "$root" ] || exit 0
 rm -rf "$root.new"
 git clone --quiet --no-checkout "$project" "$root.new"
 cd "$root.new"
 git checkout --quiet "$commit"
-ln -s "$project/node_modules" node_modules
+npm ci --include=dev --ignore-scripts --prefer-offline --no-audit --no-fund --loglevel=error
 for file in $(git ls-files 'agent/*/Makefile' 'platform/*/Makefile'); do make -s -C "$(dirname "$file")"; done
 sh scripts/build.sh "$extent"
 mv "$root.new" "$root"`;
@@ -39,7 +39,7 @@ export async function isInHistory(commit: string): Promise<boolean> {
 }
 
 function cacheFolder(): string {
-  return join(process.env.XDG_CACHE_HOME ?? join(homedir(), '.cache'), 'skep', 'releases');
+  return join(process.env.XDG_CACHE_HOME ?? join(homedir(), '.cache'), 'skep', 'release-builds');
 }
 
 /** Builds a commit, unless it is already in the user's cache folder. Only a `whole` build has tests and benchmarks. */
@@ -48,17 +48,11 @@ export async function buildRelease(
   extent: 'package' | 'whole' = 'package',
 ): Promise<Release> {
   const root = join(cacheFolder(), extent === 'whole' ? commit : `${commit}-package`);
-  const modules = join(root, 'node_modules');
   if (!(await pathExists(root))) {
     await mkdir(dirname(root), { recursive: true });
     // Tests that need the same release wait for one build.
     const build = ['sh', '-ec', BUILD_SCRIPT, 'sh', projectRoot(), commit, root, extent];
     await requireCommand(['flock', `${root}.lock`, ...build], { timeoutMs: BUILD_TIMEOUT_MS });
-  }
-  // The cached build may refer to modules of a removed checkout. The modules of this checkout are compatible.
-  if (!(await pathExists(join(modules, '.package-lock.json')))) {
-    await rm(modules, { recursive: true, force: true });
-    await symlink(join(projectRoot(), 'node_modules'), modules);
   }
   return { name: commit, root };
 }

@@ -61,7 +61,7 @@ describe('the files of the audit log', () => {
     for (const number of range(2_500))
       log.add(auditEntry(((number * 7) % 2_500) + 1, { object: 'service/größe' }));
     const found: AuditEntry[] = [];
-    for (let before: string | undefined = ''; before !== undefined; ) {
+    for (let before: string | undefined = ''; before !== undefined;) {
       const page = await log.query({ before, limit: 1_000 });
       assert.deepEqual(page.gaps, []);
       found.push(...page.entries);

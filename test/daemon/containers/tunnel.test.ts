@@ -281,7 +281,7 @@ describe('a call to a node through the leader', () => {
       },
       async ({ call }) => {
         const untilStable = async (read: () => number): Promise<number> => {
-          for (let last = -1, same = 0; same < 10; ) {
+          for (let last = -1, same = 0; same < 10;) {
             await new Promise((resolve) => setTimeout(resolve, 10));
             same = read() === last ? same + 1 : 0;
             last = read();

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { createIdentityHolder, type NodeIdentity } from '../../../daemon/identity/node-identity.ts';
 import { nextAttemptMs, renewAtMs, startRenewal } from '../../../daemon/identity/renewal.ts';
 import { createLogRecord, createManualClock } from '../../manager/dispatcher/cluster-fixture.ts';
@@ -23,9 +23,9 @@ function identityAt(issuedAtMs: number, lifetimeMs: number): NodeIdentity {
 }
 
 describe('the time of a renewal', () => {
-  it('is between 50 and 80 percent of the lifetime', () => {
+  it('is between 50 and 80 percent of the lifetime', async () => {
     const lifetimes = fc.integer({ min: 1_000, max: 400 * DAY_MS });
-    fc.assert(
+    await fc.assert(
       fc.property(lifetimes, fc.double({ min: 0, max: 1, noNaN: true }), (lifetimeMs, fraction) => {
         const share = (renewAtMs(5_000, 5_000 + lifetimeMs, fraction) - 5_000) / lifetimeMs;
         assert.ok(share >= 0.499 && share <= 0.801, String(share));

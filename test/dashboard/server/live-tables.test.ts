@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { ServerMessage, TableName } from '../../../dashboard/protocol.ts';
 import {
   countDirtyRows,
@@ -94,12 +94,12 @@ const INITIAL: readonly Change[] = [
 ].map((object) => ({ kind: 'put', object }));
 
 describe('the tables of the dashboard', () => {
-  it('are equal after single updates and after a complete one, for any changes', () => {
+  it('are equal after single updates and after a complete one, for any changes', async () => {
     const steps = fc.array(fc.tuple(fc.array(anyChange, { maxLength: 4 }), fc.integer({ min: 0, max: 5 })), {
       maxLength: 8,
       size: 'max',
     });
-    fc.assert(
+    await fc.assert(
       fc.property(steps, (transactions) => {
         const [stored, tables, rows] = [createState(), emptyTables(), new Map()];
         const view = viewOfState(stored);

@@ -57,7 +57,7 @@ export function startBrowser(enter: readonly string[]): Browser {
   return {
     async visit(...visits) {
       stdin.write(`${JSON.stringify(visits)}\n`);
-      const { seen, problem } = JSON.parse((await lines.next()).value);
+      const { seen, problem } = JSON.parse((await lines.next()).value ?? '');
       if (problem !== '') throw new Error(problem);
       return seen;
     },

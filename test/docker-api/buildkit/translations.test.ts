@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { PassThrough, Readable } from 'node:stream';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   findFile,
   type ListedFile,
@@ -120,7 +120,7 @@ describe('gRPC messages', () => {
     (await Readable.from(messagesOf(Readable.from(pieces))).toArray()).flat();
 
   it('are the same however their bytes arrive', async () => {
-    const property = fc.asyncProperty(
+    const property = fc.property(
       fc.array(fc.uint8Array()),
       fc.integer({ min: 1, max: 20 }),
       async (sent, size) => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { type Fields, fieldsOf } from '../../../docker-api/json/fields.ts';
 import { serviceSpecJson } from '../../../docker-api/service-spec.ts';
 import { parseService, parseServiceUpdate } from '../../../docker-api/swarm/service-request.ts';
@@ -33,8 +33,8 @@ function service(task: Json = {}, container: Json = {}, rest: Json = {}) {
 }
 
 describe("a service in Docker's JSON", () => {
-  it('is parsed to an equal specification', () => {
-    fc.assert(
+  it('is parsed to an equal specification', async () => {
+    await fc.assert(
       fc.property(anyDockerService, (spec) => {
         const { spec: read, warnings } = parseService(sent(spec));
         assert.deepEqual([read, warnings], [spec, []]);
@@ -43,8 +43,8 @@ describe("a service in Docker's JSON", () => {
     );
   });
 
-  it('can have keys in any letter case', () => {
-    fc.assert(
+  it('can have keys in any letter case', async () => {
+    await fc.assert(
       fc.property(anyDockerService, (spec) => {
         assert.deepEqual(parseService(fieldsOf(inLowercase(serviceSpecJson(spec)))).spec, spec);
       }),
@@ -52,8 +52,8 @@ describe("a service in Docker's JSON", () => {
     );
   });
 
-  it('keeps settings that only Skep has in an update', () => {
-    fc.assert(
+  it('keeps settings that only Skep has in an update', async () => {
+    await fc.assert(
       fc.property(anyService, (spec) =>
         assert.deepEqual(parseServiceUpdate(sent(spec), { spec }).spec, spec),
       ),

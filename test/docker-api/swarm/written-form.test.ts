@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { fieldsOf } from '../../../docker-api/json/fields.ts';
 import { serviceSpecJson } from '../../../docker-api/service-spec.ts';
 import { parseService, parseServiceUpdate } from '../../../docker-api/swarm/service-request.ts';
@@ -163,8 +163,8 @@ describe('a service created by a Docker client', () => {
     );
   });
 
-  it('is unchanged if a client sends it back, even after other changes', () => {
-    fc.assert(
+  it('is unchanged if a client sends it back, even after other changes', async () => {
+    await fc.assert(
       fc.property(anyDockerService, anyDockerService, fc.boolean(), (first, later, hasDefaults) => {
         const { writtenForm } = parseService(fieldsOf(JSON.parse(JSON.stringify(serviceSpecJson(first)))));
         const body = JSON.parse(JSON.stringify(asWritten(serviceSpecJson(later), writtenForm, hasDefaults)));

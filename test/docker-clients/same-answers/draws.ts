@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 /**
  * A request for both engines. `{exec}` is replaced with the ID of the last exec on each side, `{since}` with the start

@@ -76,7 +76,7 @@ function send(
 /** Returns names, types, modes, owners and sizes of the entries in a tar archive. */
 function entriesOf(bytes: Buffer): readonly string[] {
   const entries: string[] = [];
-  for (let at = 0; at + 512 <= bytes.length && bytes[at] !== 0; ) {
+  for (let at = 0; at + 512 <= bytes.length && bytes[at] !== 0;) {
     const text = (from: number, length: number) =>
       bytes.toString('latin1', at + from, at + from + length).replace(/\0.*$/s, '');
     const size = Number.parseInt(text(124, 12), 8) || 0;

@@ -4,11 +4,11 @@
 // `--services` sends requests about services to two swarms. `--at-once N` starts N pairs of engines, because most of
 //   the time is spent waiting.
 import { parseArgs } from 'node:util';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 import { type BothEngines, startBothEngines } from './both-engines.ts';
 import type { Difference } from './compare.ts';
-import { sequences, serviceSequences } from './request-kinds.ts';
+import { type Step, sequences, serviceSequences } from './request-kinds.ts';
 import { type Finding, runSteps, textOfStep } from './run-steps.ts';
 
 /** Longer sequences reach more states, but are harder to read. */
@@ -28,7 +28,7 @@ const sequencesOf = values.services ? serviceSequences : sequences;
 const [requests, seed] = [Number(values.requests), Number(values.seed)];
 console.log(`--requests ${requests} --seed ${seed}`);
 /** A seed for each sequence. Each sequence has at least one request. */
-const seeds = fc.sample(fc.noBias(fc.integer()), { seed, numRuns: requests });
+const seeds = await fc.sample(fc.noBias(fc.integer()), { seed, numRuns: requests });
 const seen = new Map<string, { readonly example: string; count: number }>();
 
 function report({ where, real, own, step }: Finding, run: number, lines: readonly string[]): void {
@@ -45,17 +45,19 @@ function report({ where, real, own, step }: Finding, run: number, lines: readonl
 
 /** Prints the shortest requests with a difference, for the first sequence that has one. */
 async function shrink({ sides }: BothEngines): Promise<void> {
-  const property = fc.asyncProperty(sequencesOf(1, LENGTH), async (steps) => {
+  const property = fc.property(sequencesOf(1, LENGTH), async (steps) => {
     const [finding] = await runSteps(sides, steps);
     if (finding !== undefined) throw new Error(JSON.stringify(finding));
   });
-  const { counterexample, errorInstance } = await fc.check(property, {
-    seed,
-    numRuns: Math.ceil(requests / LENGTH),
+  const print: fc.Plugin<[readonly Step[]]> = () => ({
+    onAllRunsComplete({ counterexample, errorInstance }) {
+      if (counterexample === null) return;
+      console.log(`${counterexample[0].map(textOfStep).join('\n')}\n${errorInstance}`);
+      process.exitCode = 1;
+    },
   });
-  if (counterexample === null) return;
-  console.log(`${counterexample[0].map(textOfStep).join('\n')}\n${errorInstance}`);
-  process.exitCode = 1;
+  const numRuns = Math.ceil(requests / LENGTH);
+  await fc.assert(property, { seed, numRuns, noDefaultPlugins: true, plugins: [print] });
 }
 
 let sent = 0;
@@ -74,7 +76,7 @@ const row = seeds.entries();
 async function compare({ sides }: BothEngines): Promise<void> {
   for (const [run, own] of row) {
     if (sent >= requests) return;
-    const [steps = []] = fc.sample(sequencesOf(LENGTH), { seed: own, numRuns: 1 });
+    const [steps = []] = await fc.sample(sequencesOf(LENGTH), { seed: own, numRuns: 1 });
     const findings = await runSteps(sides, steps, { sent: () => sent++, documented: reportDocumented });
     for (const finding of findings) report(finding, run, steps.map(textOfStep));
     console.error(`${sent} of ${requests} requests`);

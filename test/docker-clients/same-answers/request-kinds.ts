@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 import { CONTAINERS } from './container-kinds.ts';
 import { type DrawnRequest, PROGRAMS, type RequestKind } from './draws.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 import { skip } from '../../cluster/test-cluster.ts';
 import { duringSuite } from '../../harness/during-suite.ts';
@@ -18,7 +18,7 @@ describe('Docker Engine and a node with the same requests', { skip: skip || whyN
 
   for (const seed of SEEDS) {
     it(`return the same responses with seed ${seed}`, async () => {
-      const [steps = []] = fc.sample(sequences(LENGTH), { seed, numRuns: 1 });
+      const [steps = []] = await fc.sample(sequences(LENGTH), { seed, numRuns: 1 });
       const findings = await runSteps(both.sides, steps);
       assert.deepEqual(findings, [], steps.map(textOfStep).join('\n'));
     });

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   backupsToRemove,
   type DatedBackup,
@@ -37,11 +37,11 @@ describe('the retention of backups', () => {
     assert.deepEqual(kept(backups, 'daily=2', 'America/New_York'), ['h0', 'h4']);
   });
 
-  it('keeps the correct backups of any history', () => {
+  it('keeps the correct backups of any history', async () => {
     const counts = fc.nat(5);
     const keeps = fc.record({ last: counts, daily: counts, weekly: counts, monthly: counts });
     const times = fc.uniqueArray(fc.integer({ min: 0, max: 400 * 24 }), { maxLength: 60 });
-    fc.assert(
+    await fc.assert(
       fc.property(times, keeps, (hours, keep) => {
         const backups = hours.map((hour) => ({ id: `${hour}`, createdAtMs: START_MS + hour * 3_600_000 }));
         const removed = new Set(backupsToRemove(backups, keep, 'UTC'));

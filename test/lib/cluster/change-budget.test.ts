@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   emptyBudget,
   encodedSizeBound,
@@ -12,8 +12,8 @@ import { transactionCodec } from '../../../proto/messages.ts';
 import { service, task, taskSpec } from '../../manager/api/cluster-samples.ts';
 
 describe('encodedSizeBound', () => {
-  it('is at least the size of the value as JSON in UTF-8', () => {
-    fc.assert(
+  it('is at least the size of the value as JSON in UTF-8', async () => {
+    await fc.assert(
       fc.property(
         fc.jsonValue(),
         (value) => encodedSizeBound(value) >= Buffer.byteLength(JSON.stringify(value)),

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   formatJoinToken,
   formatRootHash,
@@ -9,9 +9,9 @@ import {
 } from '../../../lib/cluster/join-token.ts';
 
 describe('a join token', () => {
-  it('is parsed without a change', () => {
+  it('is parsed without a change', async () => {
     const bytes = (length: number) => fc.uint8Array({ minLength: length, maxLength: length });
-    fc.assert(
+    await fc.assert(
       fc.property(bytes(32), bytes(16), (digest, secretBytes) => {
         const secret = newJoinSecret({ bytes: () => secretBytes, fraction: () => 0 });
         const token = { rootHash: formatRootHash(digest), secret };

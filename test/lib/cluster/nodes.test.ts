@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { downSinceMs, quorumOf, refuseManagerLoss } from '../../../lib/cluster/nodes.ts';
 import type { ManagerStatus, Node } from '../../../lib/domain/objects.ts';
 import { node } from '../../manager/api/cluster-samples.ts';
@@ -67,8 +67,8 @@ describe('refuseManagerLoss', () => {
     assert.match(refusal(manager('a'), [], false)?.message ?? '', /last manager/);
   });
 
-  it('allows a loss only if a majority of the other managers is reachable', () => {
-    fc.assert(
+  it('allows a loss only if a majority of the other managers is reachable', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.boolean(), { minLength: 1, maxLength: 9 }), (answers) => {
         const others = answers.map((isUp, index) => manager(`n${index}`, isUp ? 'reachable' : 'unreachable'));
         const majority = answers.filter(Boolean).length * 2 > answers.length;

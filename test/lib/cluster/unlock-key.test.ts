@@ -1,21 +1,21 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { formatUnlockKey, newUnlockKey, parseUnlockKey } from '../../../lib/cluster/unlock-key.ts';
 
 const anyKey = fc.uint8Array({ minLength: 32, maxLength: 32 });
 
 describe('an unlock key', () => {
-  it('is parsed without a change', () => {
-    fc.assert(
+  it('is parsed without a change', async () => {
+    await fc.assert(
       fc.property(anyKey, (key) => {
         assert.deepEqual(parseUnlockKey(` ${formatUnlockKey(key)}\n`), key);
       }),
     );
   });
 
-  it('has the format of Docker: SWMKEY-1- and Base64 without padding', () => {
-    fc.assert(
+  it('has the format of Docker: SWMKEY-1- and Base64 without padding', async () => {
+    await fc.assert(
       fc.property(anyKey, (key) => {
         const base64 = Buffer.from(key).toString('base64').replace(/=+$/, '');
         assert.equal(formatUnlockKey(key), `SWMKEY-1-${base64}`);

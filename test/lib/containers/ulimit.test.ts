@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { formatUlimitRange, parseUlimit, ULIMIT_RESOURCES } from '../../../lib/containers/ulimit.ts';
 
 const limit = fc.oneof(fc.constant(-1), fc.nat({ max: Number.MAX_SAFE_INTEGER }));
 
 describe('the text of a ulimit', () => {
-  it('is parsed without a change', () => {
-    fc.assert(
+  it('is parsed without a change', async () => {
+    await fc.assert(
       fc.property(fc.constantFrom(...ULIMIT_RESOURCES.keys()), limit, limit, (name, soft, hard) => {
         const written = { name, soft, hard };
         assert.deepEqual(parseUlimit(`${name}=${formatUlimitRange(written)}`), written);
@@ -27,8 +27,8 @@ describe('the text of a ulimit', () => {
     it(`cannot be "${text}"`, () => assert.equal(parseUlimit(text), undefined));
   }
 
-  it('is parsed or refused without an exception', () => {
-    fc.assert(
+  it('is parsed or refused without an exception', async () => {
+    await fc.assert(
       fc.property(fc.string(), (text) => {
         const parsed = parseUlimit(text);
         assert.ok(parsed === undefined || (parsed.soft >= -1 && parsed.hard >= -1));

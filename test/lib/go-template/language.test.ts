@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 import { placeOf, TemplateFault } from '../../../lib/go-template/fault.ts';
 import { FUNCTION_NAMES } from '../../../lib/go-template/functions.ts';
@@ -172,7 +172,7 @@ describe('Go templates', () => {
     it(`are stopped if they have ${kind}`, () => assert.throws(() => fill(template), TemplateFault));
   }
 
-  it('return a text or an error for any input', () => {
+  it('return a text or an error for any input', async () => {
     const piece = fc.constantFrom(
       ...[
         '{{',
@@ -224,7 +224,7 @@ describe('Go templates', () => {
     );
     const action = fc.array(piece, { maxLength: 6 }).map((pieces) => `{{${pieces.join('')}}}`);
     const template = fc.array(fc.oneof(piece, action), { maxLength: 12 }).map((parts) => parts.join(''));
-    fc.assert(
+    await fc.assert(
       fc.property(template, (text) => {
         try {
           assert.equal(typeof fill(text), 'string');

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   formatReference,
   isDigest,
@@ -90,9 +90,9 @@ describe('an image reference', () => {
       assert.throws(() => parseReference(text), { code: 'INVALID_ARGUMENT', message: reason }));
   }
 
-  it('causes no other exception than SkepError, and does not change when it is parsed again', () => {
+  it('causes no other exception than SkepError, and does not change when it is parsed again', async () => {
     const likely = textOf(`a B 0 . _ - / : @ ${DIGEST} é localhost [::1] \n`, [' '], 10);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(fc.string(), likely), (text) => {
         const refused = refusalOf(() => {
           const written = formatReference(parseReference(text));

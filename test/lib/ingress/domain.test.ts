@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { formatDomain, parseDomain, parseHost } from '../../../lib/ingress/domain.ts';
 import { refusal, refusalOf } from '../../harness/refusal.ts';
 
@@ -58,11 +58,11 @@ describe('a domain', () => {
     });
   }
 
-  it('is parsed again from its text without a change', () => {
+  it('is parsed again from its text without a change', async () => {
     const part = fc.stringMatching(/^[a-z0-9A-ZäöüßÉ]([a-z0-9-]{0,8}[a-z0-9])?$/);
     const host = fc.array(part, { minLength: 1, maxLength: 4 }).map((parts) => parts.join('.'));
     const path = fc.array(fc.stringMatching(/^[\wäß~.%-]{0,5}$/), { maxLength: 3 });
-    fc.assert(
+    await fc.assert(
       fc.property(host, path, fc.integer({ min: 1, max: 65_535 }), (name, segments, port) => {
         const text = `${[name, ...segments].join('/')}:${port}`;
         if (refusalOf(() => parseDomain(text)) !== undefined) return;
@@ -73,8 +73,8 @@ describe('a domain', () => {
     );
   });
 
-  it('is never a name that browsers would interpret as another host', () => {
-    fc.assert(
+  it('is never a name that browsers would interpret as another host', async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: 'binary', maxLength: 12 }), (text) => {
         if (refusalOf(() => parseHost(text)) !== undefined) return;
         assert.match(parseHost(text), /^(?:\*\.)?[a-z0-9_-]+(?:\.[a-z0-9_-]+)*$/);

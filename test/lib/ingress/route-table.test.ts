@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { earlierRouting } from '../../../lib/ingress/flat-routes.ts';
 import { routeWarnings } from '../../../lib/ingress/protection.ts';
 import { type RouteTable, routeTable, type WebService } from '../../../lib/ingress/route-table.ts';
@@ -459,7 +459,7 @@ describe('the middlewares of Traefik', () => {
     assert.equal(routeFor(table, 'https://a.test')?.target?.stickyCookie, 'skep');
   });
 
-  it('are read without an exception, whatever their values are', () => {
+  it('are read without an exception, whatever their values are', async () => {
     const option = fc.constantFrom(
       ...'basicauth.users basicauth.headerfield forwardauth.address ipallowlist.sourcerange ratelimit.average ratelimit.period redirectregex.regex redirectregex.replacement replacepath.path addprefix.prefix stripprefix.prefixes chain.middlewares headers.stsseconds __proto__ constructor.x'.split(
         ' ',
@@ -468,7 +468,7 @@ describe('the middlewares of Traefik', () => {
     const label = fc
       .tuple(option, fc.string({ unit: 'binary', maxLength: 8 }))
       .map(([key, value]) => `middlewares.m.${key}=${value}`);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(label, { maxLength: 3 }), (lines) => {
         const { routes = [] } =
           tableOf({ shop: [...SITE, 'routers.web.middlewares=m', ...lines] }).get('shop')?.web ?? {};

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { type Match, parseRule } from '../../../lib/ingress/traefik-rule.ts';
 
 /** Formats a match as `a.test/api`, with `*` for all hosts, `=` after an exact path, and then its conditions. */
@@ -83,14 +83,14 @@ describe('a Traefik rule', () => {
     assert.deepEqual(matches('Host(`a.test`) && PathPrefix(`/admin`'), ['a.test/admin']);
   });
 
-  it('is parsed without an exception for any text', () => {
+  it('is parsed without an exception for any text', async () => {
     const word = fc.oneof(
       fc.constantFrom(
         ...'Host Path PathRegexp HostRegexp Query ( ) && || ! , `a.test` `/x` `{a:(}` `'.split(' '),
       ),
       fc.string({ unit: 'binary', maxLength: 3 }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(word, { maxLength: 30 }), (words) => {
         const { matches, problem } = parseRule(words.join(''));
         assert.ok(problem !== undefined || matches.length > 0);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   blockContains,
   blockLast,
@@ -20,8 +20,8 @@ const anyBlock = fc
   .filter((block) => block !== undefined);
 
 describe('an IPv4 address', () => {
-  it('is formatted and parsed without a change', () => {
-    fc.assert(fc.property(anyAddress, (address) => parseAddress(formatAddress(address)) === address));
+  it('is formatted and parsed without a change', async () => {
+    await fc.assert(fc.property(anyAddress, (address) => parseAddress(formatAddress(address)) === address));
   });
 
   it('is refused in any other format', () => {
@@ -50,8 +50,8 @@ describe('an IPv4 block', () => {
     }
   });
 
-  it('overlaps another one if one contains the first address of the other', () => {
-    fc.assert(
+  it('overlaps another one if one contains the first address of the other', async () => {
+    await fc.assert(
       fc.property(anyBlock, anyBlock, (left, right) => {
         const expected = blockContains(left, right.first) || blockContains(right, left.first);
         return blocksOverlap(left, right) === expected;

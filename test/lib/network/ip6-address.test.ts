@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { isIPv6 } from 'node:net';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   blockContains6,
   blocksOverlap6,
@@ -21,8 +21,8 @@ const anyBlock = fc
   .filter((block) => block !== undefined);
 
 describe('an IPv6 address', () => {
-  it('is formatted and parsed without a change', () => {
-    fc.assert(fc.property(anyAddress, (address) => parseAddress6(formatAddress6(address)) === address));
+  it('is formatted and parsed without a change', async () => {
+    await fc.assert(fc.property(anyAddress, (address) => parseAddress6(formatAddress6(address)) === address));
   });
 
   it('has a canonical text (RFC 5952)', () => {
@@ -40,12 +40,12 @@ describe('an IPv6 address', () => {
     }
   });
 
-  it('accepts the same texts as Node.js', () => {
+  it('accepts the same texts as Node.js', async () => {
     const text = textOf('0 1 ffff 12345 g : :: . 1.2.3.4 1.2.3 %eth0 /', [], 17);
     const likely = fc
       .array(fc.constantFrom('0', 'a', 'ffff', ''), { maxLength: 9 })
       .map((parts) => parts.join(':'));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(text, likely, fc.ipV6()), (written) => {
         assert.equal(
           parseAddress6(written) !== undefined,
@@ -67,8 +67,8 @@ describe('an IPv6 block', () => {
     }
   });
 
-  it('overlaps another one if one contains the first address of the other', () => {
-    fc.assert(
+  it('overlaps another one if one contains the first address of the other', async () => {
+    await fc.assert(
       fc.property(anyBlock, anyBlock, (left, right) => {
         const holds = blockContains6(left, right.first) || blockContains6(right, left.first);
         assert.equal(blocksOverlap6(left, right), holds);

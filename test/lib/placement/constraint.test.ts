@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { nodeMatches, parseConstraint, parseConstraints } from '../../../lib/placement/placement.ts';
 import { refusalOf } from '../../harness/refusal.ts';
 import { node } from '../../manager/api/cluster-samples.ts';
@@ -82,12 +82,12 @@ describe('a constraint', () => {
     assert.ok(nodeMatches([parseConstraint('node.hostname!=H1')], withoutName));
   });
 
-  it('accepts any value after ==', () => {
+  it('accepts any value after ==', async () => {
     const value = fc
       .string({ minLength: 1, maxLength: 40, unit: 'grapheme-ascii' })
       .map((text) => text.trim())
       .filter((text) => text !== '' && !/^[=!<>~]/.test(text) && !text.includes('||'));
-    fc.assert(
+    await fc.assert(
       fc.property(value, (text) => {
         const withLabel = { ...h1, spec: { ...h1.spec, labels: { x: text } } };
         assert.ok(nodeMatches([parseConstraint(`node.labels.x == ${text}`)], withLabel));

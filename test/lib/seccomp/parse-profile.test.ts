@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   MAX_PROFILE_CONDITIONS,
   MAX_PROFILE_LENGTH,
@@ -181,8 +181,8 @@ describe('a seccomp profile', () => {
     });
   }
 
-  it('causes no other exception with any content', () => {
-    fc.assert(
+  it('causes no other exception with any content', async () => {
+    await fc.assert(
       fc.property(
         fc.oneof(
           fc.json(),

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   checkRelabel,
   contextsOf,
@@ -45,9 +45,9 @@ describe('the SELinux label of a container', () => {
     assert.deepEqual([...brought].map(([, type]) => type).sort(), types.sort());
   });
 
-  it('has a unique level, after any sequence of starts and ends', () => {
+  it('has a unique level, after any sequence of starts and ends', async () => {
     const step = fc.record({ id: fc.string({ minLength: 1, maxLength: 4 }), ends: fc.boolean() });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
         const levels = new Map<string, string>();
         for (const { id, ends } of steps) {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Node, Service, Task, TaskHealth } from '../../../lib/domain/objects.ts';
 import { minAvailableOf, parseMinAvailable, stopBudget } from '../../../lib/services/disruption-budget.ts';
 import { node, service, task } from '../../manager/orchestrator/objects.ts';
@@ -102,7 +102,7 @@ describe('stopBudget allows stopping a task', () => {
     assert(!mayStop(leaving, owner, [leaving, starting, ...others.slice(1)], all));
   });
 
-  it('with the same result as a new budget after each stopped task', () => {
+  it('with the same result as a new budget after each stopped task', async () => {
     const health = fc.constantFrom<TaskHealth | undefined>(undefined, 'healthy', 'failing', 'unhealthy');
     const anyTask = fc.record({
       state: fc.constantFrom('RUNNING', 'RUNNING', 'STARTING', 'FAILED'),
@@ -115,7 +115,7 @@ describe('stopBudget allows stopping a task', () => {
       node('n3', { state: 'down' }),
       node('n4', { state: 'unknown' }),
     ]);
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(anyTask, { maxLength: 8 }),
         fc.constantFrom('1', '3', '50%', '100%'),

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { FileReference, TaskSpec } from '../../../lib/domain/objects.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { blankServiceSpec, blankTaskSpec } from '../../../lib/services/blank-service.ts';
@@ -35,7 +35,7 @@ describe('a task whose service has a new version of a secret', () => {
     it(what, () => assert.equal(isSameTaskSpec(withKey(), wanted, isJob), isSame));
   }
 
-  it('is otherwise compared like plain data', () => {
+  it('is otherwise compared like plain data', async () => {
     const specs = fc.record({
       drainMs: fc.constantFrom(0, 1),
       forceUpdate: fc.constantFrom(0, 1),
@@ -48,7 +48,7 @@ describe('a task whose service has a new version of a secret', () => {
       ...{ ...base, ...rest },
       container: { ...base.container, image },
     });
-    fc.assert(
+    await fc.assert(
       fc.property(specs, specs, fc.constantFrom(withKey(), blankTaskSpec('web:1')), (left, right, base) => {
         const [one, other] = [spec(left, base), spec(right, base)];
         assert.equal(isSameTaskSpec(one, other), isSameData(one, other));

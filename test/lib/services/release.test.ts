@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { ReleaseNumbers, ReleasePolicy } from '../../../lib/domain/objects.ts';
 import { judgeNumbers, newTasksOf, shareOfStep } from '../../../lib/services/release.ts';
 
@@ -40,8 +40,8 @@ describe('the evaluation of a new version', () => {
     assert.equal(judgeNumbers(CANARY, numbers(20, 20)).verdict, 'bad');
   });
 
-  it('accepts no version below the limit, and rejects none for a single error', () => {
-    fc.assert(
+  it('accepts no version below the limit, and rejects none for a single error', async () => {
+    await fc.assert(
       fc.property(
         fc.integer({ min: 20, max: 10_000 }),
         fc.double({ min: 0, max: 1, noNaN: true }),

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expandTemplate, type TemplateContext, templateFault } from '../../../lib/services/task-template.ts';
 
 const LABELS = { 'com.example.team': 'bees', tier: 'front' };
@@ -96,9 +96,9 @@ describe('a template in a service', () => {
     );
   });
 
-  it('can produce any text with a constant', () => {
+  it('can produce any text with a constant', async () => {
     const piece = fc.constantFrom('{{', '}}', '"', '\\', '-', ' ', '.Task.ID', '/*', 'x', 'é', '\n');
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(piece, { maxLength: 12 }), (pieces) => {
         const text = pieces.join('');
         const escaped = text.replace(/["\\]/g, '\\$&').replaceAll('\n', '\\n');
@@ -108,7 +108,7 @@ describe('a template in a service', () => {
     );
   });
 
-  it('has the same result as in the first version, if it was valid there', () => {
+  it('has the same result as in the first version, if it was valid there', async () => {
     const piece = fc.constantFrom(
       '{{',
       '}}',
@@ -125,7 +125,7 @@ describe('a template in a service', () => {
       '.Task.Slot': '3',
       '.Node.Hostname': 'h1',
     };
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(piece, { maxLength: 12 }), (pieces) => {
         const text = pieces.join('');
         const names = [...text.matchAll(/\{\{\s*(.*?)\s*\}\}/g)].map(([, name = '']) => name);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   ignorePatterns,
   isIgnored,
@@ -103,14 +103,14 @@ describe('a .dockerignore file', () => {
     );
   });
 
-  it('includes the same files whether the search skips folders or not', () => {
+  it('includes the same files whether the search skips folders or not', async () => {
     const name = fc.constantFrom('a', 'b', 'ab', '*', '?', '**', '[ab]', 'a*');
     const line = fc.tuple(fc.constantFrom('', '!'), fc.array(name, { minLength: 1, maxLength: 3 }));
     const tree = ['a', 'b', 'ab'].flatMap((one) => [
       one,
       ...['a', 'b', 'ab'].flatMap((two) => [`${one}/${two}`, `${one}/${two}/a`]),
     ]);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(line, { maxLength: 5 }), (lines) => {
         const patterns = ignorePatterns(lines.map(([sign, names]) => sign + names.join('/')));
         const isSkipped = (path: string): boolean => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   formatByteSize,
   formatDuration,
@@ -52,8 +52,8 @@ describe('the parsers and formatters of units', () => {
     assert.deepEqual(printed, ['0s', '250µs', '500ms', '10s', '1m30s', '1h30m0s', '1.5s']);
   });
 
-  it('parse every formatted number of milliseconds without a change', () => {
-    fc.assert(
+  it('parse every formatted number of milliseconds without a change', async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 0, max: 31_536_000_000 }), (durationMs) => {
         assert.equal(parseDurationMs(formatDuration(durationMs)), durationMs);
       }),

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { SkepError } from '../../../lib/errors.ts';
 import { createByteGatherer, decodeUserText, linesOf } from '../../../lib/text/user-text.ts';
 
@@ -56,8 +56,8 @@ describe('text from users', () => {
     assert.deepEqual(linesOf('a\rb\nc'), ['a\rb', 'c']);
   });
 
-  it('is decoded without a change in both encodings if it has no NUL character', () => {
-    fc.assert(
+  it('is decoded without a change in both encodings if it has no NUL character', async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: 'binary' }), (text) => {
         fc.pre(!text.includes('\0') && !text.startsWith('\uFEFF'));
         assert.equal(decodeUserText(Buffer.from(text), 'x'), text);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { ControlGroupSettings } from '../../../lib/domain/container-spec.ts';
 import type { Resources } from '../../../lib/domain/objects.ts';
 import { validateDevices } from '../../../lib/validation/container-spec.ts';
@@ -112,14 +112,14 @@ describe('the control group of a container', () => {
     );
   });
 
-  it('accepts sets of numbers in the format of the kernel', () => {
+  it('accepts sets of numbers in the format of the kernel', async () => {
     for (const text of ['0', '0-3', '1,3-5,7', '8191']) assert.ok(isNumberSet(text), text);
     for (const text of ['', ',', '0,', '3-1', '-1', 'a', '0 1', '8192', '1-'])
       assert.ok(!isNumberSet(text), text);
     const part = fc
       .tuple(fc.nat(8_191), fc.nat(8_191))
       .map(([a, b]) => `${Math.min(a, b)}-${Math.max(a, b)}`);
-    fc.assert(fc.property(fc.array(part, { minLength: 1 }), (parts) => isNumberSet(parts.join(','))));
+    await fc.assert(fc.property(fc.array(part, { minLength: 1 }), (parts) => isNumberSet(parts.join(','))));
   });
 });
 

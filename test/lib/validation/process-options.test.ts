@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { ULIMIT_RESOURCES } from '../../../lib/containers/ulimit.ts';
 import type { ContainerSpec } from '../../../lib/domain/container-spec.ts';
 import { SkepError } from '../../../lib/errors.ts';
@@ -122,10 +122,10 @@ describe('the kernel settings of a container', () => {
     });
   });
 
-  it('accept a ulimit if the soft limit does not exceed the hard limit', () => {
+  it('accept a ulimit if the soft limit does not exceed the hard limit', async () => {
     const limit = fc.oneof(fc.constant(-1), fc.nat());
     const reach = (value: number): number => (value === -1 ? Number.POSITIVE_INFINITY : value);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.constantFrom(...ULIMIT_RESOURCES.keys()), limit, limit, (name, soft, hard) => {
         const checkLimit = () => check({ ulimits: [{ name, soft, hard }] });
         if (reach(soft) <= reach(hard)) checkLimit();
@@ -134,12 +134,12 @@ describe('the kernel settings of a container', () => {
     );
   });
 
-  it('accept no sysctl outside of the namespaces of a container', () => {
+  it('accept no sysctl outside of the namespaces of a container', async () => {
     const part = fc.oneof(
       fc.constantFrom('net', 'kernel', 'fs', 'mqueue', '..', '', '/', 'vm', 'sem'),
       fc.string(),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(part, { maxLength: 5 }), fc.constantFrom('.', '/'), (parts, separator) => {
         const name = parts.join(separator);
         try {

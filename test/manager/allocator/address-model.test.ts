@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { StoreObject } from '../../../lib/domain/objects.ts';
 import {
   blockContains,
@@ -115,8 +115,8 @@ function checkWaitingTasks(view: StoreView): void {
 }
 
 describe('addresses after any sequence of changes', () => {
-  it('are unique, belong to a subnet of their network, and are assigned to every task that can have one', () => {
-    fc.assert(
+  it('are unique, belong to a subnet of their network, and are assigned to every task that can have one', async () => {
+    await fc.assert(
       fc.property(fc.array(anyStep, { minLength: 5, maxLength: 40 }), (steps) => {
         let nowMs = NOW_MS;
         let view = allocated([

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { isTerminal, type StoreObject, type Task, type TaskState } from '../../../lib/domain/objects.ts';
 import { decideAllocation } from '../../../manager/allocator/allocation.ts';
 import type { StoreView } from '../../../manager/store/store.ts';
@@ -352,11 +352,11 @@ describe('the allocator, for a new task,', () => {
 describe('allocated addresses', () => {
   const anyState = fc.constantFrom<TaskState>('NEW', 'NEW', 'PENDING', 'RUNNING', 'FAILED', 'SHUTDOWN');
 
-  it('are unique among active tasks and VIPs, and never the network, gateway or broadcast address', () => {
+  it('are unique among active tasks and VIPs, and never the network, gateway or broadcast address', async () => {
     const anyTasks = fc.array(fc.record({ state: anyState, last: fc.integer({ min: 0, max: 15 }) }), {
       maxLength: 24,
     });
-    fc.assert(
+    await fc.assert(
       fc.property(anyTasks, fc.boolean(), (samples, hasVip) => {
         const seen = new Set<number>();
         const tasks = samples.map(({ state, last }, index) => {

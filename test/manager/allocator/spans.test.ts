@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { firstGap, insertSpan, type Span } from '../../../manager/allocator/subnets.ts';
 
 const anySpan = fc
@@ -8,9 +8,9 @@ const anySpan = fc
   .map(([first, length]): Span => ({ first, last: first + length }));
 
 describe('firstGap', () => {
-  it('returns the same gap as a search through all positions', () => {
+  it('returns the same gap as a search through all positions', async () => {
     const anyPlace = fc.record({ first: fc.nat(30), length: fc.nat(40), size: fc.constantFrom(1, 2, 4, 8) });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(anySpan, { maxLength: 12 }), anyPlace, (all, { first, length, size }) => {
         const spans: Span[] = [];
         for (const span of all) insertSpan(spans, span);

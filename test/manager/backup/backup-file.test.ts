@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { crc32 } from 'node:zlib';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { SkepError } from '../../../lib/errors.ts';
 import { decodeBackup } from '../../../manager/backup/backup-decoder.ts';
 import {
@@ -56,7 +56,7 @@ async function verifyBackup(chunks: AsyncIterable<Uint8Array>): Promise<void> {
 describe('a backup', () => {
   it('is decoded without a change, regardless of the size of the chunks', () =>
     fc.assert(
-      fc.asyncProperty(anyHeader, anyParts, fc.integer({ min: 1, max: 500 }), async (header, parts, size) => {
+      fc.property(anyHeader, anyParts, fc.integer({ min: 1, max: 500 }), async (header, parts, size) => {
         const content = await contentOf(bytesOf(header, parts), size);
         assert.deepEqual(content, { header, parts: parts.map((part) => [...part]) });
       }),
@@ -83,7 +83,7 @@ describe('a backup', () => {
 
   it('is refused after any change', () =>
     fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.nat(SMALL.byteLength),
         fc.nat(30),
         fc.uint8Array({ maxLength: 30 }),

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Cluster, Node, StoreObject } from '../../../lib/domain/objects.ts';
 import {
   changesForOnlyManager,
@@ -147,9 +147,9 @@ describe('preparedForRestore', () => {
     assert.deepEqual([...state.tasks.values()], TASKS);
   });
 
-  it('always returns one manager, whose raft id is above all others', () => {
+  it('always returns one manager, whose raft id is above all others', async () => {
     const anyNodes = fc.array(fc.nat(9), { maxLength: 8 });
-    fc.assert(
+    await fc.assert(
       fc.property(anyNodes, fc.nat(20), fc.boolean(), (raftIds, lastRaftId, isKnown) => {
         const nodes = raftIds.map((raftId, place) => node(`n${place}`, raftId));
         const self = isKnown && nodes.length > 0 ? { ...SELF, nodeId: 'n0' } : SELF;

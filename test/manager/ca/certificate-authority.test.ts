@@ -6,8 +6,8 @@ import { formatRootHash, parseJoinToken } from '../../../lib/cluster/join-token.
 import { certificateAuthorityHandlers } from '../../../manager/ca/certificate-authority.ts';
 import { MAX_FAILURES_PER_CALLER } from '../../../manager/ca/core/failure-limit.ts';
 import { createJoinTokens, createRootAuthority, roleOfToken } from '../../../manager/ca/root-authority.ts';
-import { signNodeCertificate } from '../../../manager/ca/sign-certificate.ts';
-import { Pkcs10CertificateRequestGenerator } from '../../../manager/ca/x509.ts';
+import { certifyNewKey, signNodeCertificate } from '../../../manager/ca/sign-certificate.ts';
+import { Pkcs10CertificateRequestGenerator, SERVER_AUTHENTICATION } from '../../../manager/ca/x509.ts';
 import { collectCallBacks } from '../../../platform/call-back.ts';
 import { systemRandom } from '../../../platform/system-clock.ts';
 import type { Call } from '../../../proto/rpc.ts';
@@ -108,6 +108,21 @@ describe('a node certificate', () => {
     await assert.rejects(
       certificateOf(other.toString('pem')),
       refusal('INVALID_ARGUMENT', /P-384 key; only ECDSA P-256 is supported/),
+    );
+  });
+});
+
+describe('the certificate of a server', () => {
+  it('has its names in ASCII and its addresses without a zone, and omits an impossible name', async () => {
+    const now = { nowMs: NOW_MS, random: systemRandom };
+    const { certificatePem } = await certifyNewKey({
+      ...{ ...now, authority: await createRootAuthority(now), expiryMs: HOUR_MS },
+      ...{ subject: [{ CN: ['server'] }], usages: [SERVER_AUTHENTICATION] },
+      hosts: ['node_1', 'bücher.example', 'fe80::1%eth0', 'zwei bücher'],
+    });
+    assert.equal(
+      new X509Certificate(certificatePem).subjectAltName,
+      'DNS:node_1, DNS:xn--bcher-kva.example, IP Address:FE80:0:0:0:0:0:0:1',
     );
   });
 });

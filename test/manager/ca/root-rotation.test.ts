@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { formatJoinToken } from '../../../lib/cluster/join-token.ts';
 import type { Change, Cluster, Node } from '../../../lib/domain/objects.ts';
 import {
@@ -206,8 +206,8 @@ describe('during any sequence of rotations', () => {
     { maxLength: 60 },
   );
 
-  it('all nodes and managers trust each other', () => {
-    fc.assert(
+  it('all nodes and managers trust each other', async () => {
+    await fc.assert(
       fc.property(steps, (taken) => {
         const world: World = { cluster: clusterOf('1'), machines: new Map(), nodes: new Map() };
         for (const [name, id, root] of taken) {
@@ -219,8 +219,8 @@ describe('during any sequence of rotations', () => {
     );
   });
 
-  it('the root of the last rotation is finally the only one', () => {
-    fc.assert(
+  it('the root of the last rotation is finally the only one', async () => {
+    await fc.assert(
       fc.property(steps, fc.constantFrom('1', '2', '3'), (taken, last) => {
         const world: World = { cluster: clusterOf('1'), machines: new Map(), nodes: new Map() };
         for (const [name, id, root] of [...taken, ['rotate', '', last] as const])

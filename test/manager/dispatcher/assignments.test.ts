@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { AssignmentItem, AssignmentMessage } from '../../../lib/domain/assignment.ts';
 import type { Change, Network, Node, Service, Task, TaskState } from '../../../lib/domain/objects.ts';
 import { trackNodeTasks } from '../../../manager/dispatcher/assignment-stream.ts';
@@ -274,8 +274,8 @@ const arbitraryChange: fc.Arbitrary<Change> = fc.oneof(
 );
 
 describe('the stream of assignments', () => {
-  it('results in the same set as a new stream, after any sequence of changes', () => {
-    fc.assert(
+  it('results in the same set as a new stream, after any sequence of changes', async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.array(arbitraryChange, { maxLength: 4 }), { maxLength: 25 }),
         (transactions) => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   compareTaskStates,
   TASK_STATE_ORDER,
@@ -46,9 +46,9 @@ describe('a reported task state', () => {
     assert.equal(task.runningSinceMs, 99);
   });
 
-  it('never returns a task to an earlier state', () => {
+  it('never returns a task to an earlier state', async () => {
     const states = fc.constantFrom(...(Object.keys(TASK_STATE_ORDER) as TaskState[]));
-    fc.assert(
+    await fc.assert(
       fc.property(states, fc.array(states), (from, reported) => {
         const start = { ...assigned, status: status(from) };
         const end = after(start, ...reported.map((state) => status(state))) ?? start;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Release, Service } from '../../../lib/domain/objects.ts';
 import { createTrafficShares, splitOf, weightsOf } from '../../../manager/dispatcher/core/traffic-shares.ts';
 import { modelStore } from '../orchestrator/model-store.ts';
@@ -47,8 +47,8 @@ describe('the traffic shares of two versions', () => {
     assert.deepEqual(ready({ share: 0, state: 'withdrawn' }), [true, true, true, true]);
   });
 
-  it('are close to the configured share with any number of replicas', () => {
-    fc.assert(
+  it('are close to the configured share with any number of replicas', async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 1, max: 90 }), fc.integer({ min: 1, max: 100 }), (share, replicas) => {
         const newTasks = Math.ceil((share * replicas) / 100);
         const weights = weightsOf((share * replicas) / ((100 - share) * newTasks), replicas + newTasks);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   type AppliedState,
   compare,
@@ -45,8 +45,8 @@ describe('the comparison of etcd with the state in memory', () => {
     );
   });
 
-  it('finds missing entries, for which the leader writes a snapshot', () => {
-    fc.assert(
+  it('finds missing entries, for which the leader writes a snapshot', async () => {
+    await fc.assert(
       fc.property(fc.subarray([4, 5, 6, 7, 8], { minLength: 1 }), (missing) => {
         const entries = LISTING.entries.filter(({ number }) => !missing.includes(number ?? 0));
         const listing = { ...LISTING, entries };

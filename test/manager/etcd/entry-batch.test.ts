@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { KeyValue } from '../../../manager/etcd/core/etcd-request.ts';
 import {
   batchOutcome,
@@ -35,13 +35,13 @@ const latestAt = (index: number): KeyValue =>
   key(encodeReference({ index, id: 'a', chunks: 0, bytes: 0, sha256: '' }));
 
 describe('a batch of entries', () => {
-  it('contains as many entries as fit into one transaction of etcd, and at least one', () => {
+  it('contains as many entries as fit into one transaction of etcd, and at least one', async () => {
     const sizes = (...bytes: number[]): Uint8Array[] => bytes.map((length) => new Uint8Array(length));
     assert.equal(batchSize(sizes(MAX_BATCH_BYTES * 2, 1)), 1);
     assert.equal(batchSize(sizes(MAX_BATCH_BYTES / 2, MAX_BATCH_BYTES / 4, MAX_BATCH_BYTES / 4)), 2);
     assert.equal(batchSize(sizes(...Array.from({ length: 1_000 }, () => 1))), MAX_BATCH_ENTRIES);
     assert.equal(batchSize(sizes(1, 2, 3)), 3);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.integer({ min: 0, max: 400_000 }), { minLength: 1 }), (bytes) => {
         const count = batchSize(sizes(...bytes));
         const total = bytes.slice(0, count).reduce((sum, length) => sum + length, 0);

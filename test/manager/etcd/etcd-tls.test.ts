@@ -51,8 +51,14 @@ describe('etcd with TLS', { skip: SKIP_REASON }, () => {
         assert.equal(await store.update(() => [{ kind: 'put', object: sampleTask('t', 's', 'n') }]), 1);
       });
       const { rootCertificatePem } = tls;
-      for (const wrong of [undefined, { rootCertificatePem }, await createTls()]) {
-        const { endpoint } = server;
+      // On Linux, this address also leads to the server, whose certificate does not name it.
+      const unnamed = server.endpoint.replace('127.0.0.1', '0.0.0.0');
+      for (const [wrong, endpoint = server.endpoint] of [
+        [undefined],
+        [{ rootCertificatePem }],
+        [await createTls()],
+        [tls, unnamed],
+      ] as const) {
         const client = await createEtcdClient({
           endpoints: [endpoint],
           ...(wrong === undefined ? {} : { tls: wrong }),

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   createKeyLayout,
   decodeEntry,
@@ -16,8 +16,8 @@ const anyCount = fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER });
 const anyEntry = fc.record({ index: anyCount, term: anyCount, payload: fc.uint8Array({ maxLength: 40 }) });
 
 describe('records in etcd', () => {
-  it('are decoded without a change', () => {
-    fc.assert(
+  it('are decoded without a change', async () => {
+    await fc.assert(
       fc.property(anyEntry, (entry) => {
         const read = decodeEntry(encodeEntry(entry), entry.index);
         assert.deepEqual({ ...read, payload: new Uint8Array(read.payload) }, { ...entry });
@@ -31,8 +31,8 @@ describe('records in etcd', () => {
     assert.deepEqual(decodeReference(encodeReference(reference)), reference);
   });
 
-  it('are refused if they are damaged, truncated or under another index', () => {
-    fc.assert(
+  it('are refused if they are damaged, truncated or under another index', async () => {
+    await fc.assert(
       fc.property(anyEntry, fc.nat(), (entry, at) => {
         const whole = encodeEntry(entry);
         const bit = at % (whole.byteLength * 8);
@@ -57,8 +57,8 @@ describe('records in etcd', () => {
 describe('keys in etcd', () => {
   const keys = createKeyLayout('/skep/v1');
 
-  it('have the same order as their indexes, and are parsed back', () => {
-    fc.assert(
+  it('have the same order as their indexes, and are parsed back', async () => {
+    await fc.assert(
       fc.property(anyCount, anyCount, (one, other) => {
         assert.equal(keys.entry(one) < keys.entry(other), one < other);
         assert.equal(keys.indexOf(keys.entry(one)), one);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Task, TaskState } from '../../../lib/domain/objects.ts';
 import { createLogBroker, type LogBroker, takeInOrder } from '../../../manager/logbroker/log-broker.ts';
 import type { LogLine, LogSubscription, LogsRequest, PublishLogsRequest } from '../../../proto/messages.ts';
@@ -366,9 +366,9 @@ describe('a node that sends logs', () => {
 });
 
 describe('takeInOrder', () => {
-  it('returns all lines in order when every node is done', () => {
+  it('returns all lines in order when every node is done', async () => {
     const times = fc.array(fc.nat(1_000)).map((list) => list.sort((a, b) => a - b));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(times, { maxLength: 5 }), (lists) => {
         const queues = lists.map((list) => ({
           lines: list.map((timestampMs) => line('a', timestampMs)),

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   isWanted,
   type Service,
@@ -226,13 +226,13 @@ describe('a global job', () => {
 });
 
 describe('a job with random failures', () => {
-  it('completes each replica exactly once', () => {
+  it('completes each replica exactly once', async () => {
     const events = fc.array(
       fc.record({ place: fc.nat(9), fate: fc.constantFrom('COMPLETE', 'FAILED', 'lost') }),
       { maxLength: 40 },
     );
     const modes = fc.record({ replicas: fc.nat(6), maxConcurrent: fc.integer({ min: 1, max: 4 }) });
-    fc.assert(
+    await fc.assert(
       fc.property(modes, events, ({ replicas, maxConcurrent }, history) => {
         const store = modelStore([jobOf({ kind: 'replicated-job', replicas, maxConcurrent }), node('n1')]);
         rest(store);

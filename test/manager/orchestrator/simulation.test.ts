@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   type Change,
   hasReached,
@@ -360,20 +360,20 @@ function afterCommands(scenario: Scenario): Simulation {
 }
 
 describe('the orchestrator, during any sequence of commands and failures,', () => {
-  it('follows its rules after each change, and reports why an update does not end', () => {
-    fc.assert(
+  it('follows its rules after each change, and reports why an update does not end', async () => {
+    await fc.assert(
       fc.property(scenarioArbitrary, (scenario) => {
         const sim = afterCommands(scenario);
         sim.isChaotic = false;
         for (let round = 0; round < 400 && !isExplained(web(sim)); round++) tick(sim);
         assert(isExplained(web(sim)), `unexplained: ${JSON.stringify(web(sim).updateStatus)}`);
       }),
-      { numRuns: 60, seed: 20, includeErrorInReport: true },
+      { numRuns: 60, seed: 20 },
     );
   });
 
-  it('runs all replicas of the latest version when failures have stopped', () => {
-    fc.assert(
+  it('runs all replicas of the latest version when failures have stopped', async () => {
+    await fc.assert(
       fc.property(scenarioArbitrary, (scenario) => {
         const sim = afterCommands(scenario);
         sim.isChaotic = false;
@@ -389,12 +389,12 @@ describe('the orchestrator, during any sequence of commands and failures,', () =
         const state = web(sim).updateStatus?.state;
         assert(state === undefined || state === 'completed', `ended as ${state}`);
       }),
-      { numRuns: 40, seed: 21, includeErrorInReport: true },
+      { numRuns: 40, seed: 21 },
     );
   });
 
-  it('stops no task for an update with an unavailable image', () => {
-    fc.assert(
+  it('stops no task for an update with an unavailable image', async () => {
+    await fc.assert(
       fc.property(scenarioArbitrary, (scenario) => {
         const sim = begin({ ...scenario, first: { ...scenario.first, image: 'web:1' } });
         sim.isChaotic = false;
@@ -412,12 +412,12 @@ describe('the orchestrator, during any sequence of commands and failures,', () =
         for (let round = 0; round < 30; round++) tick(sim);
         assert.equal(countRunning(), all);
       }),
-      { numRuns: 25, seed: 23, includeErrorInReport: true },
+      { numRuns: 25, seed: 23 },
     );
   });
 
-  it('deletes all tasks of a removed service after they have stopped', () => {
-    fc.assert(
+  it('deletes all tasks of a removed service after they have stopped', async () => {
+    await fc.assert(
       fc.property(scenarioArbitrary, (scenario) => {
         const sim = afterCommands(scenario);
         healNodes(sim);
@@ -431,7 +431,7 @@ describe('the orchestrator, during any sequence of commands and failures,', () =
         }
         assert.equal(sim.store.view.tasks.size, 0);
       }),
-      { numRuns: 25, seed: 22, includeErrorInReport: true },
+      { numRuns: 25, seed: 22 },
     );
   });
 });

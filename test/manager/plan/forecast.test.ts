@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { ServiceMode, ServiceSpec, StoreObject } from '../../../lib/domain/objects.ts';
 import { initialNetworks } from '../../../manager/allocator/initial-networks.ts';
 import { CONTROLLERS } from '../../../manager/control-loop.ts';
@@ -144,7 +144,7 @@ describe('the forecast of a change', () => {
       change: specs,
       isNewImage: fc.boolean(),
     });
-    const property = fc.asyncProperty(clusters, async ({ nodes, services, change, isNewImage }) => {
+    const property = fc.property(clusters, async ({ nodes, services, change, isNewImage }) => {
       const hosts = Array.from({ length: nodes }, (_, place) =>
         node(`n${place}`, { spec: { labels: { zone: place % 2 === 0 ? 'a' : 'b' } } }),
       );

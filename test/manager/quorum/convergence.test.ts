@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Node } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { createManagers } from '../../../manager/quorum/managers.ts';
@@ -143,7 +143,7 @@ describe('the quorum', () => {
   it('never loses its majority through a change by the leader, and finally contains exactly the managers of the store', async () => {
     let steps = 0;
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.array(fc.tuple(anyEvent, fc.constantFrom(0, 500, 4_000)), { maxLength: 14 }),
         async (events) => {
           const sim = await startSimulation();

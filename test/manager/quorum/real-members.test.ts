@@ -12,7 +12,6 @@ import { eventually } from '../../harness/eventually.ts';
 import { makeFolder } from '../../harness/folder.ts';
 import { freePort } from '../../harness/free-port.ts';
 import { put } from '../dispatcher/cluster-fixture.ts';
-import { SKIP_REASON } from '../raft/member/number-cluster.ts';
 import { CLUSTER, demoted, managerNode } from './quorum-samples.ts';
 
 const log = (): void => undefined;
@@ -102,7 +101,7 @@ function nodeOf({ store }: Manager, id: string): Node {
   return node;
 }
 
-describe('managers with Raft', { skip: SKIP_REASON }, () => {
+describe('managers with Raft', () => {
   it('join as learners, become voters when they are up to date, and leave when they are demoted', async () => {
     const folder = makeFolder();
     const started: Manager[] = [];

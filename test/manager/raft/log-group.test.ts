@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { readFile, truncate, writeFile } from 'node:fs/promises';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { joinPayloads, splitPayloads } from '../../../manager/raft/core/log-records.ts';
 import {
   decodeRecordAt,
@@ -27,7 +27,7 @@ async function fileOf(folder: string): Promise<string> {
 async function recordsOf(folder: string): Promise<FoundRecord[]> {
   const bytes = await readFile(await fileOf(folder));
   const records: FoundRecord[] = [];
-  for (let at = SEGMENT_HEADER_BYTES; ; ) {
+  for (let at = SEGMENT_HEADER_BYTES; ;) {
     const found = decodeRecordAt(bytes, at);
     if (found.kind === 'end') return records;
     assert.ok(found.kind === 'record');
@@ -74,8 +74,8 @@ const writes = fc
   });
 
 describe('payloads of several entries in one record', () => {
-  it('are decoded without a change', () => {
-    fc.assert(
+  it('are decoded without a change', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.uint8Array({ maxLength: 50 }), { maxLength: 20 }), (payloads) => {
         const split = splitPayloads(joinPayloads(payloads));
         assert.deepEqual(
@@ -122,7 +122,7 @@ describe('entries of one write', () => {
 
   it('are replayed in order, regardless of their types, terms and positions', () =>
     fc.assert(
-      fc.asyncProperty(writes, ({ rows, expected }) =>
+      fc.property(writes, ({ rows, expected }) =>
         withFolder(async (folder) => {
           const { diskLog } = await openLog(folder);
           for (const row of rows) await diskLog.append(row);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   decodeRecordAt,
   decodeSegmentHeader,
@@ -20,8 +20,8 @@ function record(index: number, startsBatch: boolean, length = 40): LogRecord {
 }
 
 describe('a log record', () => {
-  it('is decoded without a change', () => {
-    fc.assert(
+  it('is decoded without a change', async () => {
+    await fc.assert(
       fc.property(
         fc.record({
           index: fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER }),

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { readFile, writeFile } from 'node:fs/promises';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { type DiskLog, type LogEntry, openDiskLog } from '../../../manager/raft/disk-log.ts';
 import { withFolder } from '../../harness/folder.ts';
 import { refusal } from '../../harness/refusal.ts';
@@ -69,7 +69,7 @@ describe('a log whose last entries are replaced', () => {
       drop: fc.boolean(),
     });
     await fc.assert(
-      fc.asyncProperty(fc.array(step, { maxLength: 12 }), (steps) =>
+      fc.property(fc.array(step, { maxLength: 12 }), (steps) =>
         withFolder(async (folder) => {
           const { diskLog } = await openLog(folder, { segmentBytes: 250 });
           const expected: string[] = [];

@@ -3,7 +3,7 @@ import { readFile, truncate, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import { describe, it } from 'node:test';
 import { crc32 } from 'node:zlib';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { EMPTY_CONF_STATE } from '../../../manager/raft/core/message.ts';
 import {
   MAX_PART_BYTES,
@@ -84,7 +84,7 @@ describe('a snapshot on disk', () => {
   it('can have any number of parts of any size', () =>
     withFolder((folder) =>
       fc.assert(
-        fc.asyncProperty(fc.array(fc.uint8Array({ maxLength: 300 }), { maxLength: 9 }), async (parts) => {
+        fc.property(fc.array(fc.uint8Array({ maxLength: 300 }), { maxLength: 9 }), async (parts) => {
           await writeSnapshot(folder, KEY, headAt(3), parts);
           const reader = await openNewestSnapshot(folder, KEY);
           assert.ok(reader !== undefined);

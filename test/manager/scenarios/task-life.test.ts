@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   hasReached,
   isTerminal,
@@ -181,9 +181,9 @@ function changeService(plane: ControlPlane, event: Extract<Event, { readonly kin
 }
 
 describe('the state of a task, after any sequence of events,', () => {
-  it('never returns to an earlier one, and is only changed by the responsible controller', () => {
+  it('never returns to an earlier one, and is only changed by the responsible controller', async () => {
     const written = new Set<TaskState>();
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(anyEvent, { minLength: 20, maxLength: 60 }), (events) => {
         const nodes = ['n0', 'n1', 'n2'].map((id) => node(id, { spec: { labels: { disk: 'ssd' } } }));
         const plane = createControlPlane([cluster(), ...nodes], (writer, before, after) => {
@@ -193,7 +193,7 @@ describe('the state of a task, after any sequence of events,', () => {
         const agents = createModelAgents(plane, (image) => PROGRAMS[image] ?? {});
         for (const event of events) applyEvent(plane, agents, event);
       }),
-      { numRuns: 80, seed: 22, includeErrorInReport: true },
+      { numRuns: 80, seed: 22 },
     );
     const possible = Object.entries(OWNERS).flatMap(([state, owners]) => (owners.length > 0 ? [state] : []));
     assert.deepEqual([...written].sort(), possible.sort(), 'every state has occurred');

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { GenericResource, StoreObject, Task } from '../../../lib/domain/objects.ts';
 import { formatGenericResource, parseNodeResources } from '../../../lib/services/generic-resource.ts';
 import { decideScheduling } from '../../../manager/scheduler/scheduling.ts';
@@ -94,10 +94,10 @@ describe('a task that reserves generic resources', () => {
     assert.match(resultOf(ssd, 't1'), /1 requested, 0 free/);
   });
 
-  it('never shares them with another task', () => {
+  it('never shares them with another task', async () => {
     const nodes = fc.array(fc.integer({ min: 0, max: 4 }), { minLength: 1, maxLength: 4 });
     const requests = fc.array(fc.integer({ min: 1, max: 3 }), { minLength: 1, maxLength: 8 });
-    fc.assert(
+    await fc.assert(
       fc.property(nodes, requests, fc.boolean(), (counts, wanted, byName) => {
         const objects = counts.map((count, index) => {
           const names = Array.from({ length: count }, (_, number) => `GPU=U${number}`);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Placement, Service, StoreObject, Task } from '../../../lib/domain/objects.ts';
 import { decideScheduling } from '../../../manager/scheduler/scheduling.ts';
 import { GIB, node, service, settle, task, taskSpec } from '../api/cluster-samples.ts';
@@ -196,8 +196,8 @@ describe('placement rules that are not soft', () => {
     maxLength: 4,
   });
 
-  it('apply to all tasks on nodes, regardless of the order of placement', () => {
-    fc.assert(
+  it('apply to all tasks on nodes, regardless of the order of placement', async () => {
+    await fc.assert(
       fc.property(anyServices, (services) => {
         const nodes = [...inZone('a', 'a1', 'a2'), ...inZone('b', 'b1', 'b2'), ...inZone('c', 'c1')];
         const made = services.flatMap(({ count, rule }, at) => waiting(`s${at}`, count, rule, 1));

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Change, Service, StoreObject, Task } from '../../../lib/domain/objects.ts';
 import { CONTROLLERS } from '../../../manager/control-loop.ts';
 import { createInstantAgents, forecastChange } from '../../../manager/plan/forecast.ts';
@@ -242,7 +242,7 @@ function runSlowly(objects: readonly StoreObject[], order: readonly number[]): S
     if (changes.length > 0) applyTransaction(state, { changes, proposedAtMs: NOW_MS }, state.index + 1);
   };
   for (let turn = 0; turn < 400; turn++) {
-    for (let before = -1; before !== state.index; ) {
+    for (let before = -1; before !== state.index;) {
       before = state.index;
       for (const { decide } of CONTROLLERS) apply(decide(view, context).changes);
     }
@@ -262,8 +262,8 @@ describe('task priorities', () => {
     isGlobal: fc.constantFrom(false, false, false, true),
   });
 
-  it('cause no endless replacements if tasks stop in any order, and no slot is replaced twice for the same task', () => {
-    fc.assert(
+  it('cause no endless replacements if tasks stop in any order, and no slot is replaced twice for the same task', async () => {
+    await fc.assert(
       fc.property(
         fc.array(anyService, { minLength: 2, maxLength: 4 }),
         fc.array(fc.nat(20), { minLength: 1, maxLength: 20 }),
@@ -298,8 +298,8 @@ describe('task priorities', () => {
     );
   });
 
-  it('let no task wait while tasks with a lower priority use its resources', () => {
-    fc.assert(
+  it('let no task wait while tasks with a lower priority use its resources', async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.integer({ min: 2, max: 6 }), { minLength: 1, maxLength: 3 }),
         fc.array(anyService, { minLength: 2, maxLength: 5 }),

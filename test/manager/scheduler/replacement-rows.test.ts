@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { GenericResources, StoreObject, Task } from '../../../lib/domain/objects.ts';
 import { decideScheduling } from '../../../manager/scheduler/scheduling.ts';
 import { GIB, node, port, settle, task, taskSpec } from '../api/cluster-samples.ts';
@@ -97,7 +97,7 @@ describe('the replacement of a task in place', () => {
     );
   });
 
-  it('never exceeds the resources of a node, regardless of which of the two tasks runs', () => {
+  it('never exceeds the resources of a node, regardless of which of the two tasks runs', async () => {
     const anySlot = fc.record({
       home: fc.nat(2),
       before: fc.integer({ min: 0, max: 3 }),
@@ -108,7 +108,7 @@ describe('the replacement of a task in place', () => {
       after: fc.integer({ min: 0, max: 4 }),
       more: fc.nat(4),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(anyCluster, ({ slots, after, more }) => {
         const nodes = ['n0', 'n1', 'n2'].map((id) => node(id, { description: { memoryBytes: 6 * GIB } }));
         const free = new Map(nodes.map(({ id }) => [id, 6]));

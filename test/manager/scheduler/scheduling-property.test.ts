@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Node, Task } from '../../../lib/domain/objects.ts';
 import { decideScheduling } from '../../../manager/scheduler/scheduling.ts';
 import { GIB, node, port, settle, task, taskSpec } from '../api/cluster-samples.ts';
@@ -87,8 +87,8 @@ function spreadOf(tasks: Iterable<Task>): readonly string[] {
 }
 
 describe('the scheduler, compared with a simple implementation,', () => {
-  it('places the same number of tasks of each service on every node', () => {
-    fc.assert(
+  it('places the same number of tasks of each service on every node', async () => {
+    await fc.assert(
       fc.property(anyCluster, (sample) => {
         const { nodes, tasks } = build(sample);
         const { view } = settle(decideScheduling, [...nodes, ...tasks]);
@@ -98,8 +98,8 @@ describe('the scheduler, compared with a simple implementation,', () => {
     );
   });
 
-  it('follows all rules, and only lets tasks wait that no node can run', () => {
-    fc.assert(
+  it('follows all rules, and only lets tasks wait that no node can run', async () => {
+    await fc.assert(
       fc.property(anyCluster, (sample) => {
         const { nodes, tasks } = build(sample);
         const after = [...settle(decideScheduling, [...nodes, ...tasks]).view.tasks.values()];

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { StoreObject, Task } from '../../../lib/domain/objects.ts';
 import { decideScheduling } from '../../../manager/scheduler/scheduling.ts';
 import { stateFromObjects, viewOfState } from '../../../manager/store/core/memory-state.ts';
@@ -61,8 +61,8 @@ describe('tasks with a spread preference', () => {
     assert.deepEqual([counted(/^a/), counted(/^n/)], [2, 2]);
   });
 
-  it('differ by at most one between values while nodes are not full', () => {
-    fc.assert(
+  it('differ by at most one between values while nodes are not full', async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.integer({ min: 1, max: 4 }), { minLength: 1, maxLength: 5 }),
         fc.nat(30),

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { emptyBudget, putWithin } from '../../../lib/cluster/change-budget.ts';
 import type { Change } from '../../../lib/domain/objects.ts';
 import { transactionCodec } from '../../../proto/messages.ts';
@@ -11,9 +11,9 @@ const LONGEST_ID = 'z'.repeat(25);
 const LATE_MS = 2 ** 52;
 
 describe('the estimated size of a task', () => {
-  it('is never less than its size in the log', () => {
+  it('is never less than its size in the log', async () => {
     const text = fc.string({ unit: 'binary', maxLength: 300 });
-    fc.assert(
+    await fc.assert(
       fc.property(text, text, fc.nat(40), (message, image, addresses) => {
         const sample = sampleTask(LONGEST_ID, LONGEST_ID, LONGEST_ID, 2 ** 31 - 1);
         const task = {

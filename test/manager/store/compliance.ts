@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Change } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { objectsOf } from '../../../manager/store/core/indexes.ts';
@@ -16,7 +16,7 @@ import { anyChange, contentOf, sampleManager, sampleObject, sampleTask } from '.
 export interface Backend {
   readonly name: string;
   /** The reason why its tests are skipped, or false. */
-  readonly skip: string | false;
+  readonly skip?: string | false;
   /** Runs `body` with replicas of an empty store, and removes them afterwards. */
   withReplicas(count: number, body: (group: ReplicaGroup) => Promise<void>): Promise<void>;
 }
@@ -74,7 +74,7 @@ function bareObjects(view: StoreView): unknown {
 
 /** Describes the tests that every backend has to pass. */
 export function describeBackend(backend: Backend): void {
-  const { skip } = backend;
+  const { skip = false } = backend;
   const describeWith = (count: number, title: string, describeTests: (tests: Tests) => void): void => {
     describe(title, { skip }, () =>
       describeTests({
@@ -202,7 +202,7 @@ function describeSeveral({ onShared, onNew }: Tests): void {
     const anyEarlyChange = anyChange.filter(
       (change) => change.kind === 'remove' || formatOfKind(change.object.kind) === 0,
     );
-    const transactions = fc.sample(fc.array(anyEarlyChange, { minLength: 1, maxLength: 6 }), {
+    const transactions = await fc.sample(fc.array(anyEarlyChange, { minLength: 1, maxLength: 6 }), {
       numRuns: 60,
       seed: 3,
     });

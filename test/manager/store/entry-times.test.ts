@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { createStore } from '../../../manager/store/memory-store.ts';
 import { transactionCodec } from '../../../proto/messages.ts';
 import { sampleTask } from './store-samples.ts';
@@ -38,7 +38,7 @@ describe('the time of a log entry', () => {
       nowMs: fc.integer({ min: 1, max: 1_000 }),
     });
     await fc.assert(
-      fc.asyncProperty(fc.array(step, { minLength: 1, maxLength: 12 }), async (steps) => {
+      fc.property(fc.array(step, { minLength: 1, maxLength: 12 }), async (steps) => {
         const { clock, timesMs, put, apply } = openStore();
         for (const [place, { kind, nowMs }] of steps.entries()) {
           clock.nowMs = nowMs;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Change, Task } from '../../../lib/domain/objects.ts';
 import { asReadFromLog, readEntry, withEdits } from '../../../manager/store/core/logged-changes.ts';
 import { commonFormat } from '../../../manager/store/core/manager-formats.ts';
@@ -36,8 +36,8 @@ const anyEntry = fc.oneof(
 );
 
 describe('a log entry with edits', () => {
-  it('has the same result as one with whole objects, for leaders and followers', () => {
-    fc.assert(
+  it('has the same result as one with whole objects, for leaders and followers', async () => {
+    await fc.assert(
       fc.property(fc.array(anyEntry, { maxLength: 8 }), (transactions) => {
         const [plain, written, read] = [createState(), createState(), createState()];
         for (const [place, { changes, proposedAtMs }] of transactions.entries()) {
@@ -156,7 +156,7 @@ describe('managers of different versions', () => {
       maxLength: 6,
     });
     await fc.assert(
-      fc.asyncProperty(changes, async (steps) => {
+      fc.property(changes, async (steps) => {
         const { leader, follower, commit, settle } = openPair();
         void leader.update(put(sampleManager('a', LOG_FORMAT)));
         for (const { isOther, passed, entry } of steps) {

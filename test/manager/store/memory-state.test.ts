@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { StoreObject } from '../../../lib/domain/objects.ts';
 import { objectsOf } from '../../../manager/store/core/indexes.ts';
 import {
@@ -57,8 +57,8 @@ function stateAfter(
 }
 
 describe('the state of a store', () => {
-  it('is equal to that of a simple implementation after any transactions', () => {
-    fc.assert(
+  it('is equal to that of a simple implementation after any transactions', async () => {
+    await fc.assert(
       fc.property(fc.array(anyTransaction, { maxLength: 12 }), (transactions) => {
         // Reading after each transaction fills caches, which later changes must invalidate.
         const view = viewOfState(stateAfter(transactions, contentOf));
@@ -84,8 +84,8 @@ describe('the state of a store', () => {
     );
   });
 
-  it('is the same after it is created again from its objects', () => {
-    fc.assert(
+  it('is the same after it is created again from its objects', async () => {
+    await fc.assert(
       fc.property(fc.array(anyTransaction, { maxLength: 12 }), (transactions) => {
         const state = stateAfter(transactions);
         const again = stateFromObjects(objectsOf(viewOfState(state)), state.index);
@@ -94,7 +94,7 @@ describe('the state of a store', () => {
     );
   });
 
-  it('has correct indexes after any transactions', () => {
+  it('has correct indexes after any transactions', async () => {
     const indexed = (view: StoreView) => ({
       content: contentOf(view),
       nodes: [...view.nodesWithTasks()].sort(),
@@ -102,7 +102,7 @@ describe('the state of a store', () => {
       waiting: [...view.newTasks.services()].sort().map((id) => view.newTasks.of(id)),
       uses: ['n1', 'n2'].map((id) => view.useOfNode(id)?.taskCount ?? 0),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(anyTransaction, { maxLength: 12 }), (transactions) => {
         stateAfter(transactions, (view) => assert.deepEqual(indexed(view), indexed(plainView(view))));
       }),
@@ -145,8 +145,8 @@ describe('the state of a store', () => {
 });
 
 describe('the pending state with uncommitted transactions', () => {
-  it('is equal to the later committed state, and does not change the current one', () => {
-    fc.assert(
+  it('is equal to the later committed state, and does not change the current one', async () => {
+    await fc.assert(
       fc.property(
         fc.array(anyTransaction, { maxLength: 6 }),
         fc.array(anyTransaction, { maxLength: 6 }),
@@ -169,8 +169,8 @@ describe('the pending state with uncommitted transactions', () => {
     );
   });
 
-  it('is equal to the committed state after all entries are applied, regardless of their indexes', () => {
-    fc.assert(
+  it('is equal to the committed state after all entries are applied, regardless of their indexes', async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.record({ transaction: anyTransaction, skipped: fc.nat(2) }), { maxLength: 8 }),
         fc.nat(3),

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Change } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { MAX_CHANGES_PER_ENTRY, MAX_ENTRY_BYTES } from '../../../manager/store/core/pending-entry.ts';
@@ -245,8 +245,8 @@ describe('a replicated store', () => {
     assert.equal(await outcome(second), 'CONFLICT');
   });
 
-  it('restores all objects from a snapshot, including versions and times', () => {
-    fc.assert(
+  it('restores all objects from a snapshot, including versions and times', async () => {
+    await fc.assert(
       fc.property(fc.array(anyTransaction, { maxLength: 10 }), (transactions) => {
         const { store } = createManualConsensus();
         for (const [place, transaction] of transactions.entries()) {

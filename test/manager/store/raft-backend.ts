@@ -10,7 +10,6 @@ import { eventually } from '../../harness/eventually.ts';
 import { withFolder } from '../../harness/folder.ts';
 import { freePort } from '../../harness/free-port.ts';
 import { certifyNode } from '../../samples/node-certificate.ts';
-import { SKIP_REASON } from '../raft/member/number-cluster.ts';
 import { KEY } from '../raft/raft-samples.ts';
 import type { Backend } from './compliance.ts';
 import { createGroup } from './replica-group.ts';
@@ -19,7 +18,6 @@ const CLUSTER_ID = 'cluster-of-the-test';
 
 export const RAFT_BACKEND: Backend = {
   name: 'Raft',
-  skip: SKIP_REASON,
   withReplicas: (count, body) =>
     withFolder(async (folder) => {
       const identities = await createIdentities(count);

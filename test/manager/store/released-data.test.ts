@@ -12,7 +12,6 @@ import { systemClock } from '../../../platform/system-clock.ts';
 import { eventually } from '../../harness/eventually.ts';
 import { withFolder } from '../../harness/folder.ts';
 import { freePort } from '../../harness/free-port.ts';
-import { SKIP_REASON } from '../raft/member/number-cluster.ts';
 import { KEY } from '../raft/raft-samples.ts';
 import { createIdentities } from './raft-backend.ts';
 
@@ -34,7 +33,7 @@ for (const release of RELEASES) {
   const objects = JSON.parse(readFileSync(path.join(data, 'objects.json'), 'utf8')) as readonly StoreObject[];
 
   describe(`data of the ${release}`, () => {
-    it('can be opened as the folder of a manager, which can then be changed', { skip: SKIP_REASON }, () =>
+    it('can be opened as the folder of a manager, which can then be changed', () =>
       withFolder(async (folder) => {
         await cp(path.join(data, 'raft'), folder, { recursive: true });
         const [tls] = await createIdentities(1);
@@ -59,8 +58,7 @@ for (const release of RELEASES) {
         } finally {
           await replica.close();
         }
-      }),
-    );
+      }));
 
     it('can be restored from a backup', async () => {
       const decoded = await decodeBackup(createReadStream(path.join(data, 'cluster.backup')));

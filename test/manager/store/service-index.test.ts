@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Service } from '../../../lib/domain/objects.ts';
 import { createServiceIndex, type ServiceLookup } from '../../../manager/store/core/indexes.ts';
 import { port, service, taskSpec } from '../api/cluster-samples.ts';
@@ -38,8 +38,8 @@ function answers({ named, onPort, withAlias }: ServiceLookup): readonly (readonl
 }
 
 describe('the index of services', () => {
-  it('returns the same results after any changes as a new index', () => {
-    fc.assert(
+  it('returns the same results after any changes as a new index', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.tuple(anyService, fc.boolean())), (changes) => {
         const services = new Map<string, Service>();
         const index = createServiceIndex(services);

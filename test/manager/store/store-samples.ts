@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { KEEP_ALL } from '../../../lib/backups/retention.ts';
 import { DEFAULT_CLUSTER_SPEC, DEFAULT_UPDATE_POLICY } from '../../../lib/defaults.ts';
 import type { Change, Node, Service, StoreObject, Task } from '../../../lib/domain/objects.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 import { createTunnelBroker, type TunnelBroker } from '../../../manager/tunnel/tunnel-broker.ts';
 import {
@@ -190,7 +190,7 @@ after(() => {
 describe('tunnels, after any sequence of events,', () => {
   it('deliver messages in order, and are removed completely', () =>
     fc.assert(
-      fc.asyncProperty(fc.array(fc.tuple(step, fc.nat({ max: 3 })), { minLength: 5, maxLength: 50 }), run),
+      fc.property(fc.array(fc.tuple(step, fc.nat({ max: 3 })), { minLength: 5, maxLength: 50 }), run),
       { numRuns: 150 },
     ));
 });

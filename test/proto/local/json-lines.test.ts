@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { linesOf, readLine, writeLine } from '../../../proto/local/json-lines.ts';
 import { MAX_MESSAGE_BYTES } from '../../../proto/method.ts';
 import { refusal } from '../../harness/refusal.ts';
@@ -19,20 +19,16 @@ it('messages are decoded without a change, regardless of how their lines are div
   const text = fc.oneof(fc.string({ unit: 'binary' }), fc.constantFrom('$bytes', '{"$bytes":[3]}'));
   const message = fc.record({ data: bytes, parts: fc.array(bytes), labels: fc.dictionary(text, text) });
   await fc.assert(
-    fc.asyncProperty(
-      fc.array(message),
-      fc.array(fc.nat({ max: 40 }), { minLength: 1 }),
-      async (sent, sizes) => {
-        const data = Buffer.concat(sent.map((answer) => writeLine({ answer })));
-        const received: unknown[] = [];
-        for await (const line of linesOf(inPieces(data, sizes))) received.push(readLine(line));
-        // Objects of the generator have no prototype.
-        assert.deepEqual(
-          received,
-          sent.map((answer) => ({ answer: { ...answer, labels: { ...answer.labels } } })),
-        );
-      },
-    ),
+    fc.property(fc.array(message), fc.array(fc.nat({ max: 40 }), { minLength: 1 }), async (sent, sizes) => {
+      const data = Buffer.concat(sent.map((answer) => writeLine({ answer })));
+      const received: unknown[] = [];
+      for await (const line of linesOf(inPieces(data, sizes))) received.push(readLine(line));
+      // Objects of the generator have no prototype.
+      assert.deepEqual(
+        received,
+        sent.map((answer) => ({ answer: { ...answer, labels: { ...answer.labels } } })),
+      );
+    }),
   );
 });
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { checkLinearizable } from './linearizability.ts';
 import { REGISTER, type RegisterInput, type RegisterOperation, withoutUnseen } from './register.ts';
 
@@ -89,9 +89,9 @@ describe('the linearizability checker', () => {
   for (const [title, history] of VALID) it(`accepts ${title}`, () => assert.ok(isLinearizable(history)));
   for (const [title, history] of INVALID) it(`rejects ${title}`, () => assert.ok(!isLinearizable(history)));
 
-  it('gives the same result as trying every order, for random histories', (t) => {
+  it('gives the same result as trying every order, for random histories', async (t) => {
     const seen = { good: 0, bad: 0 };
-    fc.assert(
+    await fc.assert(
       fc.property(historyArbitrary, (history) => {
         const expected = isLinearizableByTrying(history);
         seen[expected ? 'good' : 'bad']++;
@@ -103,8 +103,8 @@ describe('the linearizability checker', () => {
     assert.ok(seen.good > 300 && seen.bad > 300, 'there are enough histories of both types');
   });
 
-  it('gives the same result without unknown writes that no client saw, if all values are unique', () => {
-    fc.assert(
+  it('gives the same result without unknown writes that no client saw, if all values are unique', async () => {
+    await fc.assert(
       fc.property(historyArbitrary, (history) => {
         const distinct = history.map((one, place): RegisterOperation => {
           if (one.input.kind === 'read') return one;

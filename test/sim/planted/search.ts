@@ -2,7 +2,7 @@
 // a `Search` as a line of JSON for each. With `--store`, later searches begin at these seeds. All searches share one
 // process, because loading and compiling the modules often takes longer than a search.
 import { readFileSync, writeFileSync } from 'node:fs';
-import { register } from 'node:module';
+import { registerHooks } from 'node:module';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { projectRoot } from '../../../platform/project.ts';
@@ -33,13 +33,25 @@ const { positionals: names, values } = parseArgs({
 });
 const firstSeeds = JSON.parse(readFileSync(FIRST_SEEDS, 'utf8')) as Record<string, number>;
 const bugs = PLANTED_BUGS.filter(({ name }) => names.length === 0 || names.includes(name));
-const data = bugs.flatMap(({ name, replacements }) =>
+const planted = bugs.flatMap(({ name, replacements }) =>
   replacements.map((replacement) => ({
     ...replacement,
     to: replacement.to.replaceAll('isPlanted', `(globalThis.plantedBug === ${JSON.stringify(name)})`),
   })),
 );
-register(new URL('./replace-text.js', import.meta.url), { data });
+registerHooks({
+  load(url, context, nextLoad) {
+    const loaded = nextLoad(url, context);
+    const own = planted.filter(({ module }) => url.replace(/\.[jt]s$/, '').endsWith(module));
+    if (own.length === 0) return loaded;
+    let text = Buffer.from(loaded.source as Uint8Array).toString();
+    for (const { from, to, module } of own) {
+      if (text.split(from).length !== 2) throw new Error(`${module} does not contain exactly once: ${from}`);
+      text = text.replace(from, () => to);
+    }
+    return { ...loaded, source: text };
+  },
+});
 // Imported here, so that the replacements apply to the modules.
 const { simulate } = await import('../simulate.ts');
 const { describeFailure, optimizeLess } = await import('../seeds.ts');

@@ -68,7 +68,7 @@ const endMs = Date.now() + minutes * 60_000;
 await Promise.all(
   guests.map(async (guest, minor) => {
     await guest.sh(`: >/run/flushes; cd ${ROOT}/copy${minor}/mount/data\n${LOAD}`);
-    for (let last = await progressOf(guest); Date.now() < endMs; ) {
+    for (let last = await progressOf(guest); Date.now() < endMs;) {
       await setTimeout(LOOK_PERIOD_MS);
       const now = await progressOf(guest);
       console.log(systems[minor]?.kernel.release, JSON.stringify(now));

@@ -8,7 +8,7 @@ folder=$2
 shift 2
 inside=$(cd "$(dirname "$0")" && pwd)/inside
 
-packages=systemd-sysv,udev,dbus,kmod,apparmor,nftables,iproute2,procps,iputils-ping,curl
+packages=systemd-sysv,udev,dbus,kmod,apparmor,libatomic1,nftables,iproute2,procps,iputils-ping,curl
 for package; do packages=$packages,$package; done
 uri=$(apt-get indextargets --format '$(REPO_URI)' 'Created-By: Packages' 'Origin: Debian' 'Label: Debian' | head -n 1)
 [ -n "$uri" ] || { echo "apt knows no archive of Debian" >&2; exit 1; }

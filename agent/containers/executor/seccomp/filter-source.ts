@@ -75,8 +75,7 @@ function returnAction(action: SeccompAction): Instruction {
 /** The target of a jump inside a condition: the next instruction, the end of the condition, or past the rule. */
 type Target = 'next' | 'pass' | 'fail';
 type Draft =
-  | Instruction
-  | { readonly code: number; readonly operand: number; readonly to: readonly [Target, Target] };
+  Instruction | { readonly code: number; readonly operand: number; readonly to: readonly [Target, Target] };
 
 function jumpIf(code: number, operand: number, whenTrue: Target, whenFalse: Target): Draft {
   return { code, operand, to: [whenTrue, whenFalse] };

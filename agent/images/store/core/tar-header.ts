@@ -68,7 +68,7 @@ export function parseTarHeader(block: Uint8Array): TarHeader | null {
 /** Parses the `<length> <key>=<value>\n` records of a PAX header (POSIX.1-2001, pax). */
 export function parsePaxRecords(bytes: Uint8Array): ReadonlyMap<string, string> {
   const records = new Map<string, string>();
-  for (let start = 0; start < bytes.length; ) {
+  for (let start = 0; start < bytes.length;) {
     const space = bytes.indexOf(0x20, start);
     const digits = space < 0 || space - start > 10 ? '' : decoder.decode(bytes.subarray(start, space));
     const end = start + Number(digits);

@@ -78,8 +78,7 @@ export function placeOf({ name, way, link }: AddressSpec, sight: AddressSight): 
 }
 
 export type AddressStep =
-  | { readonly kind: 'rest' | 'release' }
-  | { readonly kind: 'hold'; readonly holding: Holding };
+  { readonly kind: 'rest' | 'release' } | { readonly kind: 'hold'; readonly holding: Holding };
 
 /** `isServing` is false until the node has loaded its routes. */
 export function nextAddressStep(

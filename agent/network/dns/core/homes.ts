@@ -1,7 +1,6 @@
 // The stack of a client, whose names come before all others.
 
 import type { BackendItem, BalancerItem, NetworkState } from '../../../../lib/domain/assignment.ts';
-import { groupBy } from '../../../../lib/lists.ts';
 
 export interface Home {
   /** Changes with the other fields. */
@@ -24,7 +23,7 @@ export function createHomeFinder(): (state: Pick<NetworkState, 'balancers'>) => 
   function index(balancers: readonly BalancerItem[]): void {
     const before = byContent;
     [known, byContent, ofServices] = [balancers, new Map(), new Map()];
-    for (const [stack, members] of groupBy(balancers, (one) => one.stack)) {
+    for (const [stack, members] of Map.groupBy(balancers, (one) => one.stack)) {
       const ids = members.map(({ id }) => id).sort();
       const names = members.flatMap((one) => one.names ?? []).sort();
       const content = JSON.stringify([ids, names]);

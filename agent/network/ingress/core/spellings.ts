@@ -3,7 +3,6 @@
 // own, the request takes the stricter of the two, or is refused if neither is.
 
 import type { WebCondition, WebMatch, WebStep } from '../../../../lib/domain/objects.ts';
-import { groupBy } from '../../../../lib/lists.ts';
 import { isSameData } from '../../../../lib/same-data.ts';
 import { patternTest, type Test, testOf } from './conditions.ts';
 import { foldCase, foldCaseLines } from './letter-case.ts';
@@ -127,8 +126,8 @@ const MAX_PAIRED_ROUTES = 32;
 /** Returns the keys for the pairs of routes of a host or a service that have a stricter one. */
 function pairEntries(claims: readonly Claim[]): readonly (readonly [string, string])[] {
   const groups = [
-    ...groupBy(claims, ({ match }) => match.host).values(),
-    ...groupBy(claims, ({ serviceId }) => serviceId).values(),
+    ...Map.groupBy(claims, ({ match }) => match.host).values(),
+    ...Map.groupBy(claims, ({ serviceId }) => serviceId).values(),
   ];
   return groups.flatMap((group) => {
     const routes = [...new Map(group.map((claim) => [claim.backend, claim])).values()].slice(
@@ -260,7 +259,7 @@ const COMPARISON_LINES = [
 
 /** Returns the keys and lines of the second lookup, which follow those of the first. */
 export function planSpellings(claims: readonly Claim[]): RouteLookup {
-  const byService = groupBy(claims, ({ serviceId }) => serviceId);
+  const byService = Map.groupBy(claims, ({ serviceId }) => serviceId);
   const folded = claimsAtRisk(
     withoutOpenTwins(claims).flatMap((claim) => foldedClaims(claim, byService.get(claim.serviceId) ?? [])),
   );

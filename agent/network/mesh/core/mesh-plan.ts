@@ -14,7 +14,6 @@ import type {
 } from '../../../../lib/domain/objects.ts';
 import { shortId } from '../../../../lib/identifiers.ts';
 import { isCutOff } from '../../../../lib/ingress/cut-off.ts';
-import { groupBy } from '../../../../lib/lists.ts';
 import { withoutAnchor } from '../../../../lib/network/anchor-subnet.ts';
 import { parseAddress } from '../../../../lib/network/ip-address.ts';
 import { rangesIn } from '../../../../lib/network/port-access.ts';
@@ -216,7 +215,7 @@ function addLinks({ family, nodeId, elements }: FamilyView, { backends, networks
 
 function readyByService(networkState: NetworkState): ReadonlyMap<string, readonly BackendItem[]> {
   const ready = networkState.backends.filter((backend) => backend.ready && backend.serviceId !== '');
-  const services = groupBy(ready, ({ serviceId }) => serviceId);
+  const services = Map.groupBy(ready, ({ serviceId }) => serviceId);
   for (const tasks of services.values()) tasks.sort((a, b) => (a.id < b.id ? -1 : 1));
   return services;
 }

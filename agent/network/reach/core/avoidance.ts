@@ -1,5 +1,4 @@
 import type { BackendItem } from '../../../../lib/domain/assignment.ts';
-import { groupBy } from '../../../../lib/lists.ts';
 
 /** Shorter faults cause no write to the store. */
 export const REPORT_ROUNDS = 20;
@@ -19,7 +18,7 @@ export function avoiding<State extends { readonly backends: readonly BackendItem
   const versionOf = ({ serviceId, isNew = false }: BackendItem) => `${serviceId}/${isNew}`;
   const ready = state.backends.filter((task) => task.ready && task.serviceId !== '');
   const avoided = new Set(
-    [...groupBy(ready, versionOf).values()].flatMap((tasks) => {
+    [...Map.groupBy(ready, versionOf).values()].flatMap((tasks) => {
       const bad = tasks.filter(isBad);
       return bad.length < tasks.length && bad.length <= maxShare * tasks.length ? bad : [];
     }),

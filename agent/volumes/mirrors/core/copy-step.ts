@@ -44,16 +44,7 @@ export type DeviceStep =
   | 'export';
 
 export type FilesStep =
-  | 'enlarge'
-  | 'format'
-  | 'mount'
-  | 'copy-in'
-  | 'link'
-  | 'grow'
-  | 'measure'
-  | 'verify'
-  | 'demote'
-  | 'copy-out';
+  'enlarge' | 'format' | 'mount' | 'copy-in' | 'link' | 'grow' | 'measure' | 'verify' | 'demote' | 'copy-out';
 
 /** Returns both ends of a connection as drbdsetup takes them. */
 export function linkText({ address, peerAddress, port }: MirrorLink): string {

@@ -84,8 +84,7 @@ export function chooseAddress(server: Neighbor, all: readonly Neighbor[]): Chose
 
 /** How a server takes part in the swarm, or why it cannot. Only a server that all others reach can be a manager. */
 export type Path =
-  | { readonly address: string; readonly isReachable: boolean }
-  | { readonly refusal: Refusal };
+  { readonly address: string; readonly isReachable: boolean } | { readonly refusal: Refusal };
 
 const OPEN_PORTS =
   'allow the ports in docs/operate/security.md#ports between the servers, including in the firewall of your provider';

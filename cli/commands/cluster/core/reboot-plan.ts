@@ -11,7 +11,6 @@ import {
   type Service,
   type Task,
 } from '../../../../lib/domain/objects.ts';
-import { groupBy } from '../../../../lib/lists.ts';
 import { needsLocalTask } from '../../../../lib/network/port-access.ts';
 import { scheduleOf } from '../../../../lib/schedules/schedule.ts';
 import { lastReportOf } from '../../../../lib/services/replicated-volumes.ts';
@@ -46,7 +45,7 @@ function isReady(task: Task): boolean {
 }
 
 function lastingServices({ services, tasks }: SwarmFacts) {
-  const byService = groupBy(tasks, ({ serviceId }) => serviceId);
+  const byService = Map.groupBy(tasks, ({ serviceId }) => serviceId);
   return services
     .filter(({ spec }) => !isJob(spec.mode) && scheduleOf(spec) === undefined)
     .map((service) => ({ service, tasks: byService.get(service.id) ?? [] }));
@@ -83,7 +82,7 @@ function hasCompleted(slot: readonly Task[]): boolean {
 
 function serviceFaults(service: Service, tasks: readonly Task[], nodes: readonly Node[]): readonly Fault[] {
   const { id, spec, rebalancing } = service;
-  const slots = [...groupBy(tasks, ({ slot, nodeId }) => String(slot || nodeId)).values()];
+  const slots = [...Map.groupBy(tasks, ({ slot, nodeId }) => String(slot || nodeId)).values()];
   const isFine = (slot: readonly Task[]) =>
     slot.some(isReady) || (spec.task.restart.condition !== 'any' && hasCompleted(slot));
   const isExpected = (task: Task) =>

@@ -2,7 +2,7 @@
 
 import { isSilent, nodeName } from '../../../../lib/cluster/nodes.ts';
 import type { Alert, AlertChannel, Change, Problem } from '../../../../lib/domain/objects.ts';
-import { groupBy, shortList } from '../../../../lib/lists.ts';
+import { shortList } from '../../../../lib/lists.ts';
 import { isSameData } from '../../../../lib/same-data.ts';
 import { DAY_MS, MINUTE_MS } from '../../../../lib/text/units.ts';
 import { isSuspended } from '../../../rules/swarm/recovery.ts';
@@ -91,7 +91,7 @@ export function pendingDeliveries(
     );
   const lacking = (receiver: string) =>
     pending.filter(({ delivered, edition }) => delivered[`${id}/${receiver}`] !== edition);
-  const groups = groupBy(receiversOf(channel), (receiver) =>
+  const groups = Map.groupBy(receiversOf(channel), (receiver) =>
     lacking(receiver)
       .map((alert) => alert.id)
       .join(),
@@ -224,7 +224,7 @@ export function decideAlerts(
     };
   const { problems, changesAtMs, begun } = findProblems(view, nowMs);
   const silences = view.cluster?.alerting?.silences ?? [];
-  const effects = groupBy(problems, ({ causedBy }) => causedBy);
+  const effects = Map.groupBy(problems, ({ causedBy }) => causedBy);
   const byKey = new Map(problems.map((problem) => [problem.key, problem]));
   const open = new Map(
     [...view.alerts.values()].flatMap((alert) =>

@@ -1,6 +1,5 @@
 import { nodeName } from '../../../../lib/cluster/nodes.ts';
 import type { Service, Task } from '../../../../lib/domain/objects.ts';
-import { groupBy } from '../../../../lib/lists.ts';
 import { jobOf } from '../../../../lib/schedules/schedule.ts';
 import {
   CRASH_WINDOW_MS,
@@ -103,7 +102,7 @@ export function crashLoop(view: StoreView, service: Service, nowMs: number) {
     const failures = tasks.filter(
       (task) => task.specVersion === service.specVersion && (hasFailed(task) || endsTooSoon(task)),
     );
-    return [...groupBy(failures, slotOf).values()].filter((ofSlot) => isLooping(ofSlot, windowMs));
+    return [...Map.groupBy(failures, slotOf).values()].filter((ofSlot) => isLooping(ofSlot, windowMs));
   };
   const quick = loopsOf(CRASH_WINDOW_MS, (task) => !isJob && endsAtOnce(task));
   // A quick loop that is over does not go on as a slow one.

@@ -2,7 +2,7 @@
 
 import { aheadMsOf, isSilent, MAX_CLOCK_OFFSET_MS, nodeName } from '../../../../lib/cluster/nodes.ts';
 import type { Node, Service, Symptom } from '../../../../lib/domain/objects.ts';
-import { groupBy, shortList } from '../../../../lib/lists.ts';
+import { shortList } from '../../../../lib/lists.ts';
 import { maxReplicasOf } from '../../../../lib/services/autoscale.ts';
 import { counted, MINUTE_MS } from '../../../../lib/text/units.ts';
 import type { StoreView } from '../../../store/store.ts';
@@ -80,7 +80,7 @@ export function symptomConditions(view: StoreView, others: readonly Condition[])
       .filter(({ kind, severity }) => CAUSES.includes(kind) && severity === 'critical')
       .map((one) => [one.serviceId, one]),
   );
-  return [...groupBy(reports, ({ about }) => about.key).values()].flatMap((same) =>
+  return [...Map.groupBy(reports, ({ about }) => about.key).values()].flatMap((same) =>
     same.slice(0, 1).map(({ about, symptom }) => {
       const origin = causes.get(symptom.serviceId);
       return {

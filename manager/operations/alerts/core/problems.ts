@@ -13,7 +13,7 @@ import type { Node, Problem, Repository, SiteCertificate } from '../../../../lib
 import { addressOfClosed, releaseCommand } from '../../../../lib/ingress/closed-paths.ts';
 import { listRoutes, obstacleFor, unreachableServices } from '../../../../lib/ingress/route-list.ts';
 import { whyLabelsUnserved } from '../../../../lib/ingress/unserved-labels.ts';
-import { groupBy, shortList } from '../../../../lib/lists.ts';
+import { shortList } from '../../../../lib/lists.ts';
 import { awaitsCompletion } from '../../../../lib/services/dependencies.ts';
 import { isCommandJob } from '../../../../lib/services/deploy-commands.ts';
 import { failureText, lastRequested, standingFailure } from '../../../../lib/services/deploy-results.ts';
@@ -206,7 +206,7 @@ function routeConditions(view: StoreView): readonly Condition[] {
   const refused = listRoutes(facts).routes.filter(({ state, isFromLabels }) =>
     isFromLabels && !servesLabels ? isDeserted : state === 'not-served',
   );
-  return [...groupBy(refused, ({ service }) => service)].flatMap(([name, routes]) =>
+  return [...Map.groupBy(refused, ({ service }) => service)].flatMap(([name, routes]) =>
     view.servicesBy.named(name).map((service) => ({
       ...aboutService(service, 'routes'),
       ...({ kind: 'route-not-served', severity: 'warning', help: 'skep ingress ls' } as const),
@@ -222,7 +222,7 @@ function closedPathConditions(view: StoreView): readonly Condition[] {
   const heirs = closedPathsOf(view).flatMap((path) =>
     heirServices(view, path).map((service) => ({ service, path })),
   );
-  return [...groupBy(heirs, ({ service }) => service.id).values()].flatMap((all) =>
+  return [...Map.groupBy(heirs, ({ service }) => service.id).values()].flatMap((all) =>
     all.slice(0, 1).map(({ service, path }) => ({
       ...aboutService(service, 'closed-paths'),
       kind: 'path-closed',

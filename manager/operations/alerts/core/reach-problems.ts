@@ -4,7 +4,7 @@ import { cutOffNodeIds, misses, needsOverlay } from '../../../../lib/cluster/cut
 import { aheadMsOf, isSilent, nodeName } from '../../../../lib/cluster/nodes.ts';
 import { nodeHas } from '../../../../lib/domain/abilities.ts';
 import type { Node } from '../../../../lib/domain/objects.ts';
-import { groupBy, shortList } from '../../../../lib/lists.ts';
+import { shortList } from '../../../../lib/lists.ts';
 import { jobOf } from '../../../../lib/schedules/schedule.ts';
 import { MINUTE_MS } from '../../../../lib/text/units.ts';
 import { isServing } from '../../../dispatcher/core/traffic-shares.ts';
@@ -53,7 +53,7 @@ function brokenLinks(view: StoreView): readonly BrokenLink[] {
   });
   const all = [...relayed, ...nodes.flatMap((node) => overlayLinks(view, node))];
   all.sort((left, right) => left.sinceMs - right.sinceMs);
-  return [...groupBy(all, pairKey).values()].flatMap((same) => same.slice(0, 1));
+  return [...Map.groupBy(all, pairKey).values()].flatMap((same) => same.slice(0, 1));
 }
 
 function pairKey({ ends }: BrokenLink): string {
@@ -123,7 +123,7 @@ function taskConditions(view: StoreView): readonly Condition[] {
       return { node, task, host, sinceMs };
     }),
   );
-  return [...groupBy(reports, ({ task }) => task.serviceId)].flatMap(([serviceId, same]) => {
+  return [...Map.groupBy(reports, ({ task }) => task.serviceId)].flatMap(([serviceId, same]) => {
     const service = view.services.get(serviceId);
     if (service === undefined) return [];
     const { name } = service.spec;

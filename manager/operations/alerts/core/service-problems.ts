@@ -8,7 +8,6 @@ import {
   type Service,
   type Task,
 } from '../../../../lib/domain/objects.ts';
-import { groupBy } from '../../../../lib/lists.ts';
 import { createPlacementCheck } from '../../../../lib/placement/placement-check.ts';
 import { runReason } from '../../../../lib/schedules/run-text.ts';
 import { lastResult } from '../../../../lib/schedules/runs.ts';
@@ -80,7 +79,7 @@ function lossBehind(view: StoreView, service: Service, tasks: readonly Task[]): 
  * only after a delay that the user has chosen.
  */
 function restingSlots(service: Service, tasks: readonly Task[]): ReadonlySet<number | string> {
-  const ended = groupBy(
+  const ended = Map.groupBy(
     tasks.filter((task) => task.specVersion === service.specVersion && endedByItself(task)),
     slotOf,
   );
@@ -112,7 +111,7 @@ function waitingReason(task: Task): string {
  * replicas take turns at too few places, none of them waits for long.
  */
 function shortSinceMs(service: Service, tasks: readonly Task[], desired: number): number {
-  const firstTimes = [...groupBy(tasks, slotOf).values()].map((ofSlot) =>
+  const firstTimes = [...Map.groupBy(tasks, slotOf).values()].map((ofSlot) =>
     Math.min(...ofSlot.map(({ createdAtMs }) => createdAtMs)),
   );
   let sinceMs = firstTimes.reduce((last, atMs) => Math.max(last, atMs), service.updatedAtMs);

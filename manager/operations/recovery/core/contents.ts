@@ -10,7 +10,7 @@ import {
 } from '../../../../lib/backups/snapshots.ts';
 import type { Labels, SwarmBackupSpec } from '../../../../lib/domain/objects.ts';
 import { failedPrecondition, SkepError, tryOr } from '../../../../lib/errors.ts';
-import { groupBy, shortList } from '../../../../lib/lists.ts';
+import { shortList } from '../../../../lib/lists.ts';
 import { counted } from '../../../../lib/text/units.ts';
 import type { Omission, VolumeSource } from '../../../../proto/backup-messages.ts';
 import type { ImagePart, VolumePart } from './coverage.ts';
@@ -100,7 +100,7 @@ export function vanishedVolumes(
   { isRestored, isNeeded, isOfSlot }: Comparison,
 ): readonly MissingPart[] {
   const withData = (parts: readonly SavedVolume[]) =>
-    groupBy(
+    Map.groupBy(
       parts.filter(({ totalBytes }) => totalBytes > 0),
       ({ name }) => name,
     );

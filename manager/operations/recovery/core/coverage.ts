@@ -15,7 +15,6 @@ import type {
   Volume,
 } from '../../../../lib/domain/objects.ts';
 import { isDigest } from '../../../../lib/images/image-reference.ts';
-import { groupBy } from '../../../../lib/lists.ts';
 import { ownEntry } from '../../../../lib/same-data.ts';
 import { isCommandJob } from '../../../../lib/services/deploy-commands.ts';
 import { imageTest, keepInnerFolders } from '../../../../lib/services/hidden-volumes.ts';
@@ -81,7 +80,7 @@ function holdersByName({ nodes }: ObjectTables): ReadonlyMap<string, readonly No
     (node.description?.volumes ?? []).map((name) => ({ name, node })),
   );
   return new Map(
-    [...groupBy(held, ({ name }) => name)].map(([name, all]) => [name, all.map(({ node }) => node)]),
+    [...Map.groupBy(held, ({ name }) => name)].map(([name, all]) => [name, all.map(({ node }) => node)]),
   );
 }
 
@@ -114,11 +113,11 @@ export function mountedVolumes(tables: ObjectTables, services: readonly Service[
       ...matching,
     ];
   });
-  return [...groupBy(uses, ({ name }) => name)]
+  return [...Map.groupBy(uses, ({ name }) => name)]
     .sort(([left], [right]) => (left < right ? -1 : 1))
     .map(([name, all]) => ({
       name,
-      services: [...groupBy(all, ({ service }) => service.id).values()].flatMap(
+      services: [...Map.groupBy(all, ({ service }) => service.id).values()].flatMap(
         ([newest]) => newest?.service ?? [],
       ),
       hasOptions: all.every(({ hasOptions }) => hasOptions),
@@ -253,7 +252,7 @@ function createImageLookup({ nodes }: ObjectTables): (container: ContainerSpec) 
   const held = [...nodes.values()].flatMap(({ id, description }) =>
     (description?.images ?? []).map((image) => ({ nodeId: id, image })),
   );
-  const byId = groupBy(held, ({ image }) => image.imageId);
+  const byId = Map.groupBy(held, ({ image }) => image.imageId);
   const byName = new Map<string, readonly HeldImage[]>();
   return (container) => {
     const pinned = pinnedIdOf(container);
@@ -283,7 +282,7 @@ export function imageParts(tables: ObjectTables, services: readonly Service[]): 
         .filter(({ image }) => isPinned || hasName(image))
         .map(({ nodeId, image }) => ({ image, nodeId, names: hasName(image) ? [container.image] : [] }));
     });
-  return [...groupBy(uses, ({ image }) => image.imageId)].map(([id, all]) => ({
+  return [...Map.groupBy(uses, ({ image }) => image.imageId)].map(([id, all]) => ({
     id,
     names: [...new Set(all.flatMap(({ names }) => names))],
     nodeIds: [...new Set(all.map(({ nodeId }) => nodeId))],

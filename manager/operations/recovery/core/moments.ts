@@ -1,7 +1,7 @@
 // Which volumes of a backup of the swarm are copied at the same moment.
 
 import { nodeHas } from '../../../../lib/domain/abilities.ts';
-import { groupBy, shortList } from '../../../../lib/lists.ts';
+import { shortList } from '../../../../lib/lists.ts';
 import { slotsMounting } from '../../../../lib/services/task-volumes.ts';
 import type { ObjectTables } from '../../../store/core/indexes.ts';
 import type { SavedVolume } from './contents.ts';
@@ -21,14 +21,14 @@ export interface MomentPlan {
 
 /** Returns the folders of each service that should show one moment. With `--live`, the user does without. */
 function partsByService<Part extends VolumePart>(mounted: readonly MountedVolume[], parts: readonly Part[]) {
-  const byName = groupBy(
+  const byName = Map.groupBy(
     parts.filter(({ during }) => during !== 'run'),
     ({ name }) => name,
   );
   const uses = mounted.flatMap(({ name, services }) =>
     services.map(({ spec }) => ({ service: spec.name, folders: byName.get(name) ?? [] })),
   );
-  return [...groupBy(uses, ({ service }) => service)].map(([service, used]) => ({
+  return [...Map.groupBy(uses, ({ service }) => service)].map(([service, used]) => ({
     service,
     all: used.flatMap(({ folders }) => folders),
   }));
@@ -87,7 +87,7 @@ export function planMoments(tables: ObjectTables, parts: readonly VolumePart[]):
     const able = paused.filter(isAble);
     if (join(able)) continue;
     warnings.add(`at most ${MAX_GROUP_SIZE} volumes are copied together`);
-    for (const ofNode of groupBy(able, ({ nodeId }) => nodeId).values()) join(ofNode);
+    for (const ofNode of Map.groupBy(able, ({ nodeId }) => nodeId).values()) join(ofNode);
   }
   return {
     groups: [...new Set(groupOf.values())],

@@ -11,7 +11,7 @@ import {
   type Volume,
 } from '../../../../lib/domain/objects.ts';
 import { failedPrecondition, notFound } from '../../../../lib/errors.ts';
-import { addValue, groupBy, type Multimap, shortList } from '../../../../lib/lists.ts';
+import { addValue, type Multimap, shortList } from '../../../../lib/lists.ts';
 import { mountsOf } from '../../../../lib/services/sidecars.ts';
 import { slotsOf } from '../../../../lib/services/task-volumes.ts';
 import { isOnMachine } from '../../../../lib/services/volume-mounts.ts';
@@ -189,7 +189,7 @@ function identityOf({ restore }: Restoring, part: SavedVolume, node: Node): stri
 /** Binds the volumes of slots in a backup of an earlier release, as an upgrade of that swarm would have. */
 function withBoundSlots(restoring: Restoring): Restoring {
   const { saved, contents } = restoring;
-  const tasks = groupBy(saved.tasks.values(), ({ serviceId }) => serviceId);
+  const tasks = Map.groupBy(saved.tasks.values(), ({ serviceId }) => serviceId);
   const tasksOf = createTaskLookup({ ...saved, tasksOfService: (id) => tasks.get(id) ?? [] });
   const records = [...saved.services.values()].flatMap((service) =>
     [...slotsOf(service), ...(tasks.get(service.id) ?? []).filter(isWanted)]
@@ -425,7 +425,7 @@ export function planData(asSaved: Restoring): RestoredData {
     });
   }
   requireNoSharedWrites(restoring, services);
-  const partsOn = groupBy(
+  const partsOn = Map.groupBy(
     contents.volumes.filter(({ name }) => byName.has(name)),
     ({ nodeId }) => nodeId,
   );
@@ -447,7 +447,7 @@ export function planData(asSaved: Restoring): RestoredData {
     };
   });
   const nodes = mapNodes(view, olds, restore.choices.nodes);
-  const partsOf = groupBy(contents.volumes, ({ name }) => name);
+  const partsOf = Map.groupBy(contents.volumes, ({ name }) => name);
   const plans = mounted.map((volume) => planVolume(restoring, nodes, volume, partsOf.get(volume.name) ?? []));
   const brought = plans.flatMap((plan) => plan.volumes ?? []);
   const { volumes, warnings: ofSources } = placeSources(restoring, byName, brought);

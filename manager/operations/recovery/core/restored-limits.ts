@@ -1,5 +1,4 @@
 import { type Cluster, isWanted, type LimitedStack, type Service } from '../../../../lib/domain/objects.ts';
-import { groupBy } from '../../../../lib/lists.ts';
 import { stackOf } from '../../../../lib/text/labels.ts';
 import { isSameName } from '../../../../lib/text/same-name.ts';
 import {
@@ -21,7 +20,7 @@ export function withSavedLimits(
     ({ name }) => (stack === '' || isSameName(name, stack)) && !findLimitedStack({ cluster }, name),
   );
   if (added.length === 0) return cluster;
-  const admitted = groupBy(
+  const admitted = Map.groupBy(
     [...saved.tasks.values()].filter(isWanted).filter(isAdmitted),
     ({ serviceId }) => serviceId,
   );

@@ -15,7 +15,6 @@ import {
   type Task,
 } from '../../../../lib/domain/objects.ts';
 import { ensureError, failedPrecondition } from '../../../../lib/errors.ts';
-import { groupBy } from '../../../../lib/lists.ts';
 import { nodeMatches, parseConstraints } from '../../../../lib/placement/placement.ts';
 import { openRuns, withChangedRuns, withSuspension } from '../../../../lib/schedules/runs.ts';
 import { jobOf, scheduleOf } from '../../../../lib/schedules/schedule.ts';
@@ -145,7 +144,7 @@ function planFiles(
   const [ofBackup, ofSwarm] =
     kind === 'secret' ? [saved.secrets, view.secrets] : [saved.configs, view.configs];
   const used = new Set(services.flatMap(specsOf).flatMap(REFERENCES[kind]));
-  const versions = groupBy<StoredFile, string>(ofBackup.values(), ({ id }) => fileIdOf(id));
+  const versions = Map.groupBy<string, StoredFile>(ofBackup.values(), ({ id }) => fileIdOf(id));
   const replaced = new Map<string, StoredFile>();
   const added: StoredFile[] = [];
   const warnings: string[] = [];
@@ -242,7 +241,7 @@ function finishedTasks(service: Service, tasks: readonly Task[]): readonly Task[
     !mayRestart(task) &&
     (task.status.state === 'COMPLETE' || task.spec.restart.condition === 'none');
   const kept = tasks.filter(({ desiredState }) => desiredState !== 'REMOVE');
-  return [...groupBy(kept, ({ slot, nodeId }) => slot || nodeId).values()].flatMap((ofSlot) =>
+  return [...Map.groupBy(kept, ({ slot, nodeId }) => slot || nodeId).values()].flatMap((ofSlot) =>
     ofSlot.some((task) => isWanted(task) && mayRestart(task)) ? [] : (ofSlot.findLast(isFinished) ?? []),
   );
 }
@@ -316,7 +315,7 @@ function tasksAtTheirData(
   );
   if (parts.length === 0 || (isBound && slotMounts(task).length === 0)) return [];
   const constraints = parseConstraints(task.placement.constraints);
-  const slots = groupBy(
+  const slots = Map.groupBy(
     old.filter((one) => isWanted(one) && (isBound || parts.some(({ nodeId }) => nodeId === one.nodeId))),
     ({ slot }) => slot,
   );
@@ -406,7 +405,7 @@ export function planServices(
     files: new Map(files.flatMap(({ replaced }) => [...replaced])),
     nodes: data.nodes,
   };
-  const oldTasks = groupBy(saved.tasks.values(), ({ serviceId }) => serviceId);
+  const oldTasks = Map.groupBy(saved.tasks.values(), ({ serviceId }) => serviceId);
   const keepsResults = managersHave(restoring.view, 'deploys');
   const suspendedIds: string[] = [];
   const warnings = files.flatMap((plan) => plan.warnings);

@@ -160,8 +160,7 @@ export function beginSwitch(view: StoreView, moveId: string, nowMs: number): rea
 
 /** How a move ended: with the identities of the copies by the name of the volume, or with a problem. */
 export type MoveOutcome =
-  | { readonly identities: ReadonlyMap<string, string | undefined> }
-  | { readonly problem: string };
+  { readonly identities: ReadonlyMap<string, string | undefined> } | { readonly problem: string };
 
 /** Returns the changes that end a move. After a problem, the volumes stay on their old node. */
 export function endMove(

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { groupOfFirstProcess } from '../../../../agent/containers/executor/change-limits.ts';
 import {
   additionalControllers,
@@ -214,14 +214,14 @@ describe('the limits in control groups version 1', () => {
 });
 
 describe('the conversion of limits', () => {
-  it('covers the complete range in increasing order', () => {
+  it('covers the complete range in increasing order', async () => {
     assert.deepEqual(
       [1, 2, 3, 512, 1024, 2048, 262_143].map(weightOfShares),
       [1, 1, 2, 59, 100, 174, 10_000],
     );
     assert.deepEqual([262_144, 300_000].map(weightOfShares), [10_000, 10_000]);
     assert.deepEqual([10, 500, 1000].map(weightOfBlockWeight), [1, 4950, 10_000]);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.integer({ min: 2, max: 262_143 }), (shares) => {
         assert.ok(weightOfShares(shares) <= weightOfShares(shares + 1));
       }),
@@ -287,8 +287,8 @@ describe('the device rules of a container', () => {
     );
   });
 
-  it('split device numbers like the C library', () => {
-    fc.assert(
+  it('split device numbers like the C library', async () => {
+    await fc.assert(
       fc.property(
         fc.integer({ min: 0, max: 2 ** 32 - 1 }),
         fc.integer({ min: 0, max: 2 ** 32 - 1 }),

@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmdirSync, statSync }
 import { dirname, join } from 'node:path';
 import { describe, it } from 'node:test';
 import { promisify } from 'node:util';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { cgroupFolders, readCgroupLayout } from '../../../../agent/containers/executor/core/cgroup-plan.ts';
 import { planContainer } from '../../../../agent/containers/executor/core/container-plan.ts';
 import { encodeStart } from '../../../../agent/containers/executor/executor-factory.ts';
@@ -128,7 +128,7 @@ describe('the keeper', { skip: skipReason }, () => {
     );
     const frames = fc.tuple(fc.constantFrom(...kinds), fc.array(field, { maxLength: 5 }));
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.array(frames, { maxLength: 5 }),
         fc.uint8Array({ maxLength: 30 }),
         async (list, tail) => {

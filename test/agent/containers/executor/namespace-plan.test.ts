@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   decodeNote,
   encodeNote,
@@ -215,11 +215,11 @@ describe('the plan of a container with mapped users', () => {
     checkIdMap({ ...idMap, users: many.slice(0, -1) });
   });
 
-  it('converts an ID back to the one inside', () => {
+  it('converts an ID back to the one inside', async () => {
     const gaps = fc.array(fc.tuple(fc.integer({ min: 1, max: 50 }), fc.integer({ min: 1, max: 50 })), {
       minLength: 1,
     });
-    fc.assert(
+    await fc.assert(
       fc.property(gaps, fc.nat({ max: 200 }), (pairs, id) => {
         let inside = 0;
         let outside = 1_000;

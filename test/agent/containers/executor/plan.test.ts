@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   applyCapabilities,
   CAPABILITY_NAMES,
@@ -288,8 +288,8 @@ describe('the plan of a container', () => {
 });
 
 describe('the protocol of the keeper', () => {
-  it('parses the fields that it writes', () => {
-    fc.assert(
+  it('parses the fields that it writes', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.tuple(fc.nat(65_535), fc.uint8Array())), (list) => {
         const bytes = Buffer.concat(list.map(([tag, value]) => bytesField(tag, value)));
         const fields = decodeFields(bytes).map((field) => [field.tag, [...field.bytes]]);
@@ -316,8 +316,8 @@ describe('the protocol of the keeper', () => {
     }
   });
 
-  it('throws only its own error for invalid data', () => {
-    fc.assert(
+  it('throws only its own error for invalid data', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array(), (bytes) => {
         try {
           decodeFields(bytes);

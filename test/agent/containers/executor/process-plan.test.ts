@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   type ContainerMetadata,
   decodeNote,
@@ -28,9 +28,9 @@ const note: ContainerMetadata = {
 const programOptions = { env: [], workdir: '/', user: '' };
 
 describe('the planned process options of a container', () => {
-  it('encode limits for the kernel', () => {
+  it('encode limits for the kernel', async () => {
     const limit = fc.oneof(fc.constant(-1), fc.nat({ max: Number.MAX_SAFE_INTEGER }));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.constantFrom(...ULIMIT_RESOURCES.keys()), limit, limit, (name, soft, hard) => {
         const [step] = planUlimits([{ name, soft, hard }]);
         const bytes = step?.bytes ?? new Uint8Array();

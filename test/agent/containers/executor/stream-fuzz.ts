@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   type ContainerMetadata,
   planExec,
@@ -115,7 +115,7 @@ export async function fuzzStreams(node: TestNode, id: string, runs: number): Pro
     pauseMs: fc.constantFrom(0, 0, 1, 5, 20),
   });
   await fc.assert(
-    fc.asyncProperty(fc.array(round, { minLength: 1, maxLength: 4 }), async (rounds) => {
+    fc.property(fc.array(round, { minLength: 1, maxLength: 4 }), async (rounds) => {
       await Promise.all(
         rounds.map(async ({ opening, frames, pauseMs }) => {
           const raw = await connectRaw(node.socketPath);

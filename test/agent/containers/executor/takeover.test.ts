@@ -433,7 +433,7 @@ describe('the keeper of the first release', { skip: compilerSkipReason }, () => 
 /** Returns the number of descriptors after the keeper has closed old connections. */
 async function settledDescriptors(pid: number): Promise<number> {
   let count = descriptorsOf(pid);
-  for (let same = 0; same < 5; ) {
+  for (let same = 0; same < 5;) {
     await sleep(10);
     const now = descriptorsOf(pid);
     same = now === count ? same + 1 : 0;

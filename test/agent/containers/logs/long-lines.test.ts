@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { appendFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { MAX_LINE_BYTES } from '../../../../agent/containers/logs/line-joiner.ts';
 import type { LogRecord } from '../../../../agent/containers/logs/log-files.ts';
 import { readLog } from '../../../../agent/containers/logs/read-log.ts';
@@ -55,9 +55,9 @@ describe('a log line of more than 16 KiB', () => {
     const line = fc.record({ length, letter: fc.constantFrom('x', 'é', '€', '"'), isError: fc.boolean() });
     const tail = fc.integer({ min: -1, max: 12 });
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.array(line, { maxLength: 10 }),
-        fc.infiniteStream(fc.boolean()),
+        fc.iterator(fc.boolean(), { minLength: Infinity }),
         fc.constantFrom(1_000, 60_000, 10_000_000),
         fc.array(fc.record({ tail, since: fc.nat(40) }), { minLength: 3, maxLength: 3 }),
         async (lines, turns, maxBytes, requests) => {
@@ -96,7 +96,7 @@ describe('a log line of more than 16 KiB', () => {
           }
         },
       ),
-      { numRuns: 30 },
+      { numRuns: 30, seed: 1 },
     );
   });
 

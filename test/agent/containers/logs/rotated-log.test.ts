@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { appendFileSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { type LogRecord, openLogFiles } from '../../../../agent/containers/logs/log-files.ts';
 import { readLog } from '../../../../agent/containers/logs/read-log.ts';
 import type { LogOptions } from '../../../../proto/messages.ts';
@@ -46,7 +46,7 @@ describe('a rotated log', () => {
       { requiredKeys: ['tail'] },
     );
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         lengths,
         bound,
         fc.array(request, { minLength: 4, maxLength: 8 }),
@@ -109,7 +109,7 @@ describe('a rotated log', () => {
     );
     let gaps = 0;
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.array(fc.array(step, { maxLength: 4 }), { maxLength: 25 }),
         fc.integer({ min: 1, max: 4 }),
         (turns, maxFiles) =>

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { applyChanges } from '../../../../agent/images/dockerfile/config-change.ts';
 import {
   EMPTY_IMAGE_CONFIG,
@@ -140,9 +140,9 @@ describe('a configuration change of an imported image', () => {
       assert.throws(() => changed(change), { code: 'INVALID_ARGUMENT', message: reason }));
   }
 
-  it('throws only a SkepError for any text', () => {
+  it('throws only a SkepError for any text', async () => {
     const words = 'CMD ENV EXPOSE WORKDIR USER LABEL STOPSIGNAL HEALTHCHECK'.split(' ');
-    fc.assert(
+    await fc.assert(
       fc.property(fc.constantFrom(...words), fc.string(), (instruction, rest) => {
         refusalOf(() => applyChanges(EMPTY_IMAGE_CONFIG, [`${instruction} ${rest}`]));
       }),

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { parseDockerfile } from '../../../../agent/images/dockerfile/parse.ts';
 import { planBuild } from '../../../../agent/images/dockerfile/plan-build.ts';
 import { planStage, SCRATCH_CONFIG } from '../../../../agent/images/dockerfile/plan-stage.ts';
@@ -88,12 +88,12 @@ describe('a typical Dockerfile', () => {
 });
 
 describe('a Dockerfile of random parts', () => {
-  it('is planned, or refused with a position', () => {
+  it('is planned, or refused with a position', async () => {
     const texts = [...FILES.values()];
     const piece = fc
       .tuple(fc.constantFrom(...texts), fc.nat(1_500), fc.nat(200))
       .map(([text, start, length]) => text.slice(start, start + length));
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(fc.oneof(piece, fc.constantFrom(...dockerfileTarget.words)), { maxLength: 12 }),
         (pieces) => {

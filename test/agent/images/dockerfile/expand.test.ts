@@ -1,7 +1,7 @@
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: variables of Dockerfiles look like those of templates.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   createExpansionBudget,
   expandDocument,
@@ -97,8 +97,8 @@ describe('the variable expansion of a word', () => {
     assert.equal(expandWord(scope(VALUES, '`'), word), 'c:\\x $A one');
   });
 
-  it('does not change text without special characters', () => {
-    fc.assert(
+  it('does not change text without special characters', async () => {
+    await fc.assert(
       fc.property(
         fc.string().filter((text) => !/[$\\'"]/.test(text)),
         (text) => {
@@ -108,8 +108,8 @@ describe('the variable expansion of a word', () => {
     );
   });
 
-  it('keeps single-quoted text', () => {
-    fc.assert(
+  it('keeps single-quoted text', async () => {
+    await fc.assert(
       fc.property(
         fc.string().filter((text) => !text.includes("'")),
         (text) => {
@@ -119,9 +119,9 @@ describe('the variable expansion of a word', () => {
     );
   });
 
-  it('throws only errors with a position', () => {
+  it('throws only errors with a position', async () => {
     const texts = textOf('${ } $A : - + ? # % / \\ " \' A NONE *', [' ']);
-    fc.assert(
+    await fc.assert(
       fc.property(texts, (text) => {
         const refusal = refusalOf(() => expanded(text));
         if (refusal !== undefined) assert.match(refusal.message, /^Dockerfile:1:\d+: /);

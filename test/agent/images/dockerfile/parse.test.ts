@@ -1,7 +1,7 @@
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: variables of Dockerfiles look like those of templates.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { parseDockerfile } from '../../../../agent/images/dockerfile/parse.ts';
 import { refusalOf } from '../../../harness/refusal.ts';
 import { bodyOf, copyOf, instructions, lineOf, refusal, runOf } from './parsed-files.ts';
@@ -270,8 +270,8 @@ describe('any text as Dockerfile', () => {
     ],
   );
 
-  it('is parsed, or refused with a position', () => {
-    fc.assert(
+  it('is parsed, or refused with a position', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.oneof(fragments, fc.string({ maxLength: 4 })), { maxLength: 40 }), (parts) => {
         const refused = refusalOf(() => parseDockerfile(parts.join(''), 'Dockerfile'));
         if (refused !== undefined) assert.match(refused.message, /^Dockerfile:[1-9]\d*:[1-9]\d*: ./s);
@@ -280,7 +280,7 @@ describe('any text as Dockerfile', () => {
     );
   });
 
-  it('gives the same instructions after it is parsed, printed and parsed again', () => {
+  it('gives the same instructions after it is parsed, printed and parsed again', async () => {
     const one = fc.constantFrom(
       'RUN a \\\n b',
       'ENV a=1 \\\n b="c d"',
@@ -288,7 +288,7 @@ describe('any text as Dockerfile', () => {
       'CMD  ["a"]',
       'ONBUILD run x',
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(one, { maxLength: 6 }), (lines) => {
         const texts = instructions(lines.join('\n')).map((instruction) => instruction.text);
         assert.deepEqual(

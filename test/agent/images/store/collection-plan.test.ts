@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   type CollectionCandidate,
   type CollectionPolicy,
@@ -107,8 +107,8 @@ function freedBy(images: readonly CollectionCandidate[], ids: readonly string[])
 }
 
 describe('a collection for any images and disk size', () => {
-  it('keeps used images, frees the returned number of bytes, removes the oldest first, and not more than required', () => {
-    fc.assert(
+  it('keeps used images, frees the returned number of bytes, removes the oldest first, and not more than required', async () => {
+    await fc.assert(
       fc.property(candidates, fc.integer({ min: 0, max: 300 }), (images, freeBytes) => {
         const plan = planCollection(images, { totalBytes: 300, freeBytes }, POLICY, NOW_MS);
         const byId = new Map(images.map((candidate) => [candidate.id, candidate]));

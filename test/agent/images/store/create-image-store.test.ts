@@ -222,7 +222,6 @@ describe('the removal of an image', { skip }, () => {
 
 async function startInterruptedImport(folder: string): Promise<ChildProcess> {
   const script = join(folder, 'import.mjs');
-  // The source files need tsx, the built files do not.
   const suffix = extname(import.meta.filename);
   const modulePath = join(import.meta.dirname, `../../../../agent/images/store/create-image-store${suffix}`);
   writeFileSync(
@@ -232,8 +231,7 @@ async function startInterruptedImport(folder: string): Promise<ChildProcess> {
        unpackBinaryPath: ${JSON.stringify(UNPACK_BINARY)}, nowMs: () => 1, log: () => {} });
      await store.importRootfs(process.stdin, { reference: 'half', changes: [], message: '' });`,
   );
-  const loader = suffix === '.ts' ? ['--import', 'tsx'] : [];
-  const child = spawn(process.execPath, [...loader, script], {
+  const child = spawn(process.execPath, [script], {
     stdio: ['pipe', 'ignore', 'inherit'],
   });
   child.stdin?.on('error', () => undefined);

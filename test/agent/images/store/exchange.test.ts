@@ -4,7 +4,7 @@ import { chmodSync, mkdirSync, readFileSync, rmSync, utimesSync, writeFileSync }
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { gunzipSync } from 'node:zlib';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { ImageExchange } from '../../../../agent/images/store/image-exchange.ts';
 import type { Image, ImageStore } from '../../../../agent/images/store/image-store.ts';
 import type { VerifyImagesMessage } from '../../../../proto/messages.ts';
@@ -74,7 +74,7 @@ describe('a layer in the store', { skip }, () => {
     const store = await openStore(makeFolder(test));
     let count = 0;
     await fc.assert(
-      fc.asyncProperty(entries, async (files) => {
+      fc.property(entries, async (files) => {
         const tar = tarOf(files);
         const reference = `layer:${count++}`;
         await store.importRootfs(inPieces(tar), { reference, changes: [], message: '' });

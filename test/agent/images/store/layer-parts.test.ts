@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { openLayerParts } from '../../../../agent/images/store/exchange.ts';
 import type { LayerParts } from '../../../../agent/images/store/image-exchange.ts';
 import { makeFolder } from '../../../harness/folder.ts';
@@ -36,7 +36,7 @@ describe('the parts of an opened layer', { skip }, () => {
     const byte = fc.integer({ min: 0, max: TAR.length });
     await fc
       .assert(
-        fc.asyncProperty(byte, byte, async (one, other) => {
+        fc.property(byte, byte, async (one, other) => {
           const [first, middle] = [Math.min(one, other), Math.max(one, other)];
           // The second part starts at the end of the first one.
           const [left, right] = await Promise.all([

@@ -3,7 +3,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, it, type TestContext } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { unpackBlob, verifyLayer } from '../../../../agent/images/store/layer-assemble.ts';
 import { SkepError } from '../../../../lib/errors.ts';
 import { assembled, emptyPlace, NEVER, unpackBytes } from './layer-place.ts';
@@ -163,7 +163,7 @@ describe('an unpacked layer gives its original tar', { skip }, () => {
   it('for any entries, which can replace each other', async () => {
     const counts = { refused: 0, same: 0 };
     await fc.assert(
-      fc.asyncProperty(fc.array(entry, { maxLength: 12 }), async (entries) => {
+      fc.property(fc.array(entry, { maxLength: 12 }), async (entries) => {
         counts[await roundTrip(tarOf(entries))]++;
       }),
       { numRuns: 150 },

@@ -15,10 +15,8 @@ const MAX_RUNTIME_MS = 250;
 const SUFFIX = extname(import.meta.filename);
 
 async function startChurn(folder: string, seed: number): Promise<ChildProcess> {
-  // The source files need tsx, the built files do not.
-  const loader = SUFFIX === '.ts' ? ['--import', 'tsx'] : [];
   const program = join(import.meta.dirname, `store-churn${SUFFIX}`);
-  const child = spawn(process.execPath, [...loader, program, folder, String(seed)], {
+  const child = spawn(process.execPath, [program, folder, String(seed)], {
     stdio: ['ignore', 'pipe', 'inherit'],
   });
   const [first] = await Promise.race([once(child.stdout, 'data'), once(child, 'exit')]);

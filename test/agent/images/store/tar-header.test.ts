@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { parsePaxRecords, parseTarHeader } from '../../../../agent/images/store/core/tar-header.ts';
 import { createArchiveScanner, findMember } from '../../../../agent/images/store/spooled-archive.ts';
 import { refusalOf } from '../../../harness/refusal.ts';
@@ -37,16 +37,16 @@ describe('a tar header', () => {
     assert.throws(() => parseTarHeader(seal(block)), /out of range/);
   });
 
-  it('gives only a SkepError for any bytes', () => {
+  it('gives only a SkepError for any bytes', async () => {
     const noise = fc.uint8Array({ minLength: 512, maxLength: 512 });
-    fc.assert(
+    await fc.assert(
       fc.property(noise, fc.boolean(), (bytes, sealed) => {
         const block = Buffer.from(bytes);
         onlySkepErrors(() => parseTarHeader(sealed ? seal(block) : block));
       }),
     );
-    fc.assert(fc.property(fc.uint8Array(), (bytes) => onlySkepErrors(() => parsePaxRecords(bytes))));
-    fc.assert(
+    await fc.assert(fc.property(fc.uint8Array(), (bytes) => onlySkepErrors(() => parsePaxRecords(bytes))));
+    await fc.assert(
       fc.property(fc.string(), (text) => onlySkepErrors(() => parsePaxRecords(Buffer.from(`9 ${text}\n`)))),
     );
   });
@@ -72,13 +72,13 @@ describe('the archive scanner', () => {
     return scanner.finish();
   };
 
-  it('finds the same entries for any chunk size', () => {
+  it('finds the same entries for any chunk size', async () => {
     const name = fc.stringMatching(/^[a-z]{1,8}(\/[a-z]{1,8}){0,2}$/);
     const entry: fc.Arbitrary<TarEntry> = fc.record({ name, data: fc.string({ maxLength: 1500 }) });
     const long = entry.map(
       (one): TarEntry => ({ ...one, pax: { path: `long/${'x'.repeat(150)}/${one.name}` } }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(fc.oneof(entry, long)),
         fc.integer({ min: 1, max: 3000 }),
@@ -125,13 +125,13 @@ describe('the archive scanner', () => {
     assert.throws(() => scan(tarEntry({ name: 'a', data: 'x' }), 512), /truncated/);
   });
 
-  it('throws only a SkepError for damaged archives', () => {
+  it('throws only a SkepError for damaged archives', async () => {
     const whole = tarOf([
       { name: 'a', data: 'x', pax: { path: 'b' } },
       { name: 'l', type: '2', link: 'a' },
     ]);
     const damage = fc.array(fc.tuple(fc.nat(whole.length - 1), fc.nat(255)), { minLength: 1, maxLength: 4 });
-    fc.assert(
+    await fc.assert(
       fc.property(damage, fc.boolean(), (places, sealed) => {
         const tar = Buffer.from(whole);
         for (const [at, value] of places) tar[at] = value;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   createAnswerReader,
   MAX_HEAD_BYTES,
@@ -99,9 +99,9 @@ describe('the reader of HTTP responses', () => {
   const bodies = fc.uint8Array({ maxLength: 300 });
   const places = fc.array(fc.nat(), { maxLength: 12 });
 
-  it('returns the same result for any chunk sizes', () => {
+  it('returns the same result for any chunk sizes', async () => {
     const values = fc.string({ maxLength: 20 }).map((value) => value.replace(/[^\x20-\x7e]/g, '').trim());
-    fc.assert(
+    await fc.assert(
       fc.property(bodies, values, fc.constantFrom(200, 404, 503), places, (body, value, status, cuts) => {
         const head = `HTTP/1.1 ${status} x\r\nx-y: ${value}\r\ncontent-length: ${body.length}\r\n\r\n`;
         const whole = Buffer.concat([Buffer.from(head), body]);
@@ -112,7 +112,7 @@ describe('the reader of HTTP responses', () => {
     );
   });
 
-  it('has the same result for invalid responses with any chunk sizes', () => {
+  it('has the same result for invalid responses with any chunk sizes', async () => {
     const lines = fc.constantFrom(
       OK,
       '\r\n',
@@ -123,7 +123,7 @@ describe('the reader of HTTP responses', () => {
       'abc',
       ': ',
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(lines, { maxLength: 9 }), places, (words, cuts) => {
         const whole = Buffer.from(words.join(''));
         const outcome = outcomeOf([whole]);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   activeLayers,
   afterFailure,
@@ -48,8 +48,8 @@ function summaryOf(requests: readonly PartRequest[]): readonly string[] {
 const [A, B] = [source('a'), source('b')];
 
 describe('the plan of an image transfer', () => {
-  it('splits a layer into consecutive parts', () => {
-    fc.assert(
+  it('splits a layer into consecutive parts', async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 0, max: 20 * PART_BYTES }), (tarBytes) => {
         const parts = splitLayer(tarBytes);
         assert.equal(parts[0]?.fromByte, 0);
@@ -98,13 +98,13 @@ describe('the plan of an image transfer', () => {
     assert.deepEqual(summaryOf(nextRequests(state({ layers, sources: [A, B] }), 0)), ['0.0 b', '0.1 b']);
   });
 
-  it('respects its limits in any state', () => {
+  it('respects its limits in any state', async () => {
     const layers = fc.array(
       fc.record({ parts: fc.integer({ min: 1, max: 9 }), delivered: fc.nat(9), isDone: fc.boolean() }),
       { maxLength: 6 },
     );
     const rests = fc.array(fc.nat(2), { maxLength: 8 });
-    fc.assert(
+    await fc.assert(
       fc.property(layers, rests, (shapes, pausesMs) => {
         let current = state({
           layers: shapes.map(({ parts, delivered, isDone }) =>

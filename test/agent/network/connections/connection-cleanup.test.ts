@@ -54,7 +54,7 @@ function createCleanup() {
       return messages.map(() => ({ errno: 0, messages: [] }));
     },
     settings: { read: async () => '0', write: assert.fail },
-    clock: { nowMs: () => seen.nowMs, schedule: assert.fail },
+    clock: { nowMs: () => seen.nowMs, schedule: () => assert.fail('no timer is expected') },
     log: (_level, message) => assert.fail(message),
   });
   return { cleanup, seen };
@@ -160,7 +160,7 @@ describe('the cleanup on a kernel that ignores filters', () => {
           return { errno: 0, messages: [] };
         }),
       settings: { read: async () => '0', write: assert.fail },
-      clock: { nowMs: () => nowMs, schedule: assert.fail },
+      clock: { nowMs: () => nowMs, schedule: () => assert.fail('no timer is expected') },
       log: () => seen.warnings++,
     });
     cleanup.add({ ...NO_STALE_TARGETS, unready: new Set(['10.1.0.5', '10.1.0.6', '10.1.0.7']) });

@@ -114,9 +114,8 @@ export async function createNameServerHost(
     );
     await write(networkState);
     const suffix = extname(import.meta.filename);
-    const loader = suffix === '.ts' ? ['--import', 'tsx'] : [];
     const script = join(import.meta.dirname, `name-server-process${suffix}`);
-    const server = start(process.execPath, ...loader, script, settingPath);
+    const server = start(process.execPath, script, settingPath);
     await readyLine(server);
     return {
       dig: (client, ...args) =>

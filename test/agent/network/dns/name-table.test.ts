@@ -3,7 +3,7 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { networksOf, recordsOfName } from '../../../../agent/network/dns/core/answers.ts';
 import { createHomeFinder, type HomeOf } from '../../../../agent/network/dns/core/homes.ts';
 import { createNetworkStateIndexer } from '../../../../agent/network/dns/core/name-index.ts';
@@ -100,12 +100,12 @@ function requireAnswersOf(state: NetworkState, text: string, homeOf: HomeOf): vo
 }
 
 describe('the table of the name server', () => {
-  it('has exactly the answers of the network state after any changes', () => {
+  it('has exactly the answers of the network state after any changes', async () => {
     const steps = fc.array(fc.tuple(fc.oneof(backend, backend, balancer), fc.nat(4)), {
       minLength: 8,
       maxLength: 20,
     });
-    fc.assert(
+    await fc.assert(
       fc.property(steps, (changes) => {
         const plan = createPlanner();
         const homesIn = createHomeFinder();

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { planNode } from '../../../../agent/network/core/node-plan.ts';
 import {
   DEVICE_IDS,
@@ -225,7 +225,7 @@ describe('the plan of encrypted networks', () => {
     assert.notDeepEqual(plan(view, state, dueMs).renewed, []);
   });
 
-  it('changes any network state to any other in one step', () => {
+  it('changes any network state to any other in one step', async () => {
     const tasks = fc
       .uniqueArray(fc.integer({ min: 1, max: 60 }), { maxLength: 30 })
       .chain((numbers) =>
@@ -237,7 +237,7 @@ describe('the plan of encrypted networks', () => {
       minLength: 2,
       maxLength: 2,
     });
-    fc.assert(
+    await fc.assert(
       fc.property(tasks, tasks, keys, keys, fc.boolean(), (first, second, keys1, keys2, hasAnswered) => {
         const before = view1(networkStateOf([keysOf(900), ...keys1], first));
         const after = view1(networkStateOf([keysOf(900), ...keys2], second));
@@ -327,12 +327,12 @@ function shakeHands(nodes: readonly ModelNode[]): void {
 }
 
 describe('the key schedule', () => {
-  it('never interrupts the connection of two nodes, with clock differences and delays of several minutes', () => {
+  it('never interrupts the connection of two nodes, with clock differences and delays of several minutes', async () => {
     const node = fc.record({
       skewMinutes: fc.integer({ min: -2, max: 2 }),
       lagMinutes: fc.integer({ min: 0, max: 2 }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(node, { minLength: 2, maxLength: 4 }), fc.nat(3), (forms, missing) => {
         const nodes = forms.map(
           ({ skewMinutes, lagMinutes }, index): ModelNode => ({

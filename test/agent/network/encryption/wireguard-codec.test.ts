@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { DISCARD_KEY } from '../../../../agent/network/encryption/core/encrypted-peers.ts';
 import {
   createLink,
@@ -113,8 +113,8 @@ describe('netlink messages for WireGuard', () => {
     );
   });
 
-  it('have the same addresses after they are written and parsed', () => {
-    fc.assert(
+  it('have the same addresses after they are written and parsed', async () => {
+    await fc.assert(
       fc.property(fc.bigInt(0n, 2n ** 128n - 1n), fc.ipV4(), fc.nat(65_535), (six, four, port) => {
         for (const address of [four, formatAddress6(six)]) {
           const text = socketAddress(address, port);

@@ -2,7 +2,7 @@
 // Usage: failing-task ADDRESS. `/count` answers with the number of POSTs since the last such question.
 import { once } from 'node:events';
 import { createServer } from 'node:http';
-import { constants, createServer as createH2cServer } from 'node:http2';
+import { constants, createServer as createH2cServer, type ServerHttp2Stream } from 'node:http2';
 
 const [address] = process.argv.slice(2);
 let posts = 0;
@@ -28,7 +28,7 @@ const plain = createServer((request, response) => {
   });
 });
 
-const h2c = createH2cServer().on('stream', (stream, headers) => {
+const h2c = createH2cServer().on('stream', (stream: ServerHttp2Stream, headers) => {
   if (headers[':method'] === 'POST') posts += 1;
   const [, kind, code = '0', messages = '1'] = (headers[':path'] ?? '').split('/');
   const head = { ':status': 200, 'content-type': 'application/grpc' };

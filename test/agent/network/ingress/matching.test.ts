@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { after, before, describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { RE2JS } from 're2js';
 import type { IngressState } from '../../../../lib/domain/assignment.ts';
 import type { WebCondition, WebMatch, WebStep } from '../../../../lib/domain/objects.ts';
@@ -90,11 +90,11 @@ describe('the route of a request', { skip }, () => {
 
   it('is that of the best match, for any matches', async () => {
     for (let seed = 0; seed < 8; seed++) {
-      const all = fc.sample(matches(seed % 4 < 2 ? 0 : 2), { seed, numRuns: 18 });
+      const all = await fc.sample(matches(seed % 4 < 2 ? 0 : 2), { seed, numRuns: 18 });
       const routeOf = (index: number) => ({ matches: all.slice(3 * index, 3 * index + 3) });
       await apply(routedState({ z: [0, 1].map(routeOf), y: [2, 3].map(routeOf), x: [4, 5].map(routeOf) }));
       const names = ['z/0', 'z/1', 'y/0', 'y/1', 'x/0', 'x/1'];
-      for (const request of fc.sample(requests, { seed, numRuns: 30 })) {
+      for (const request of await fc.sample(requests, { seed, numRuns: 30 })) {
         const [best] = all.filter((one) => fits(one, request)).sort((a, b) => b.priority - a.priority);
         const expected = best === undefined ? 404 : names[Math.floor(all.indexOf(best) / 3)];
         assert.equal(outcomeOf(await host.ask(request)), expected, JSON.stringify({ request, all }));

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { after, before, describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { IngressState } from '../../../../lib/domain/assignment.ts';
 import type { WebStep } from '../../../../lib/domain/objects.ts';
 import { tryOr } from '../../../../lib/errors.ts';
@@ -132,7 +132,7 @@ describe('the sites beside one that HAProxy refuses', { skip }, () => {
       ' if ',
       '\\1',
     );
-    const texts = fc.sample(fc.string({ unit, minLength: 1, maxLength: 6 }), { seed: 1, numRuns: 60 });
+    const texts = await fc.sample(fc.string({ unit, minLength: 1, maxLength: 6 }), { seed: 1, numRuns: 60 });
     const target = { port: PORT, protocol: 'http' } as const;
     const everywhere = (text: string): readonly WebStep[] => {
       const [list, pattern] = [[text], patternFor(text)];
@@ -220,7 +220,7 @@ describe('the sites beside one that HAProxy refuses', { skip }, () => {
     });
     const samples = [
       { user: '}', header: "X-It's", value: '}', cookie: 'a%b' },
-      ...fc.sample(texts, { seed: 1, numRuns: 60 }),
+      ...(await fc.sample(texts, { seed: 1, numRuns: 60 })),
     ];
     const sites = samples.map(
       ({ user, header, value, cookie }): Site => ({

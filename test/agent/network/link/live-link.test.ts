@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { KernelState } from '../../../../agent/network/core/kernel-state.ts';
 import { taskLinkIndex, taskLinkName } from '../../../../agent/network/core/names.ts';
 import {
@@ -48,8 +48,8 @@ const sorted = ({ addresses: own, neighbours, routes }: LinkObjects) =>
   );
 
 describe('a link change of a running container', () => {
-  it('has the same result as a new link', () => {
-    fc.assert(
+  it('has the same result as a new link', async () => {
+    await fc.assert(
       fc.property(addresses, addresses, (before, after) => {
         const [from, to] = [linkWith(before), linkWith(after)];
         let host = stateOf(hostObjects(from));
@@ -74,8 +74,8 @@ describe('a link change of a running container', () => {
     );
   });
 
-  it('never removes routes that exist before and after it', () => {
-    fc.assert(
+  it('never removes routes that exist before and after it', async () => {
+    await fc.assert(
       fc.property(addresses, addresses, (before, after) => {
         const [from, to] = [linkWith(before), linkWith(after)];
         const both = taskObjects(to).routes.map(textOf);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { chooseAddress, type UsedAddress } from '../../../../agent/network/local/core/address-choice.ts';
 import { mergeNetworkState } from '../../../../agent/network/local/core/merge-network-state.ts';
 import { type NetworkInputs, planLocalNetwork } from '../../../../agent/network/local/core/network-rules.ts';
@@ -101,9 +101,9 @@ describe('a new local network', () => {
 describe('an address in a local network', () => {
   const small = plan({ subnet: '10.1.0.0/29', gateway: '10.1.0.6', auxAddresses: { printer: '10.1.0.2' } });
 
-  it('is never reserved or in use', () => {
+  it('is never reserved or in use', async () => {
     const actions = fc.array(fc.record({ give: fc.boolean(), place: fc.nat(7) }), { maxLength: 40 });
-    fc.assert(
+    await fc.assert(
       fc.property(actions, (steps) => {
         let used: readonly UsedAddress[] = [];
         let last = '';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { MESH_FAMILIES } from '../../../../agent/network/mesh/core/mesh-family.ts';
 import { replacementPlan } from '../../../../agent/network/mesh/core/mesh-listing.ts';
 import {
@@ -60,8 +60,8 @@ function execute(elements: MeshElements, script: string): MeshElements {
 }
 
 describe('the mesh plan', () => {
-  it('needs no further changes after the difference to any other plan is applied', () => {
-    fc.assert(
+  it('needs no further changes after the difference to any other plan is applied', async () => {
+    await fc.assert(
       fc.property(networkStateArbitrary, networkStateArbitrary, (earlier, later) => {
         for (const family of MESH_FAMILIES) {
           const before = planMesh(earlier, FACTS)[family].elements;
@@ -74,8 +74,8 @@ describe('the mesh plan', () => {
     );
   });
 
-  it('sends new connections only to ready tasks', () => {
-    fc.assert(
+  it('sends new connections only to ready tasks', async () => {
+    await fc.assert(
       fc.property(networkStateArbitrary, (networkState) => {
         const { elements } = planMesh(networkState, FACTS).ip;
         const ready = networkState.backends
@@ -90,8 +90,8 @@ describe('the mesh plan', () => {
     );
   });
 
-  it('has a task in all buckets of balanced services, and refuses connections to the others', () => {
-    fc.assert(
+  it('has a task in all buckets of balanced services, and refuses connections to the others', async () => {
+    await fc.assert(
       fc.property(networkStateArbitrary, (networkState) => {
         const { elements } = planMesh(networkState, FACTS).ip;
         for (const [vip, verdict] of elements.vips) {
@@ -149,8 +149,8 @@ describe('the mesh plan', () => {
     assert.equal(planMesh(networkState, { ...FACTS, nodeId: 'n3' }).ip.elements.idle_ports.size, 0);
   });
 
-  it('distributes connections evenly for up to 32 tasks, and within 1/30 for more', () => {
-    fc.assert(
+  it('distributes connections evenly for up to 32 tasks, and within 1/30 for more', async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 1, max: 2_000 }), (tasks) => {
         const size = tableSize(tasks);
         let [missed, first, last] = [1, 0, 0];
@@ -170,14 +170,14 @@ describe('the mesh plan', () => {
     );
   });
 
-  it('has the same rules for any services, but others for another router address', () => {
+  it('has the same rules for any services, but others for another router address', async () => {
     const plan = {
       family: 'ip',
       router: '10.255.0.1',
       dataPathPort: 4789,
       elements: emptyElements(),
     } as const;
-    fc.assert(
+    await fc.assert(
       fc.property(networkStateArbitrary, (networkState) => {
         const { elements } = planMesh(networkState, FACTS).ip;
         assert.equal(meshRevision({ ...plan, elements }), meshRevision(plan));

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   hashedBuckets,
   type Share,
@@ -27,8 +27,8 @@ const counts = (buckets: readonly string[]): ReadonlyMap<string, number> => {
 };
 
 describe('the shares of tasks in new connections', () => {
-  it('are proportional to their weights', () => {
-    fc.assert(
+  it('are proportional to their weights', async () => {
+    await fc.assert(
       fc.property(sharesArbitrary(120), (shares) => {
         const buckets = weightedBuckets(shares);
         const found = counts(buckets);
@@ -41,8 +41,8 @@ describe('the shares of tasks in new connections', () => {
     );
   });
 
-  it('need one bucket for each task if all weights are equal', () => {
-    fc.assert(
+  it('need one bucket for each task if all weights are equal', async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 1, max: 1_000 }), fc.integer({ min: 1, max: 4 }), (tasks, weight) => {
         const shares = Array.from({ length: tasks }, (_, id) => ({ id: `${id}`, address: `a${id}`, weight }));
         assert.deepEqual(
@@ -55,8 +55,8 @@ describe('the shares of tasks in new connections', () => {
 });
 
 describe('the hashed buckets of clients', () => {
-  it('change only for clients of a removed task', () => {
-    fc.assert(
+  it('change only for clients of a removed task', async () => {
+    await fc.assert(
       fc.property(sharesArbitrary(12), fc.nat(), (shares, pick) => {
         const leaving = shares[pick % shares.length];
         const before = hashedBuckets(shares);
@@ -70,8 +70,8 @@ describe('the hashed buckets of clients', () => {
     );
   });
 
-  it('do not depend on the order of tasks', () => {
-    fc.assert(
+  it('do not depend on the order of tasks', async () => {
+    await fc.assert(
       fc.property(sharesArbitrary(12), (shares) => {
         assert.deepEqual(hashedBuckets(shares.toReversed()), hashedBuckets(shares));
       }),

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { formatMac } from '../../../../agent/network/core/address.ts';
 import type { KernelRoute } from '../../../../agent/network/core/kernel-state.ts';
 import { parseMessage, readU32 } from '../../../../agent/network/netlink/core/netlink-attributes.ts';
@@ -38,7 +38,7 @@ const ROUTE: KernelRoute = {
 };
 
 describe('the netlink codec', () => {
-  it('parses the routes that it writes', () => {
+  it('parses the routes that it writes', async () => {
     const route = fc.record(
       {
         table: fc.integer({ min: 1, max: 0xffff_ffff }),
@@ -58,15 +58,15 @@ describe('the netlink codec', () => {
       },
       { noNullPrototype: true },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(route, (wanted) =>
         assert.deepEqual(parser.parseRoutes([replaceRoute(wanted).bytes]), [wanted]),
       ),
     );
   });
 
-  it('parses the neighbours, forwarding entries, addresses and rules that it writes', () => {
-    fc.assert(
+  it('parses the neighbours, forwarding entries, addresses and rules that it writes', async () => {
+    await fc.assert(
       fc.property(index, address, mac, number, (linkIndex, ip, hardware, mark) => {
         const neighbour = { linkIndex, address: ip, mac: hardware, permanent: true };
         assert.deepEqual(parser.parseNeighbours([replaceNeighbour(neighbour).bytes]), [neighbour]);
@@ -86,8 +86,8 @@ describe('the netlink codec', () => {
     );
   });
 
-  it('parses the VXLAN device that it writes, which is down at first', () => {
-    fc.assert(
+  it('parses the VXLAN device that it writes, which is down at first', async () => {
+    await fc.assert(
       fc.property(
         index,
         mac,
@@ -103,9 +103,9 @@ describe('the netlink codec', () => {
     );
   });
 
-  it('parses the IPv6 objects that it writes, with canonical addresses', () => {
+  it('parses the IPv6 objects that it writes, with canonical addresses', async () => {
     const address6 = fc.bigInt({ min: 0n, max: 2n ** 128n - 1n }).map(formatAddress6);
-    fc.assert(
+    await fc.assert(
       fc.property(
         index,
         address6,
@@ -134,8 +134,8 @@ describe('the netlink codec', () => {
     );
   });
 
-  it('returns the offset of the namespace descriptor in an attribute of type 28', () => {
-    fc.assert(
+  it('returns the offset of the namespace descriptor in an attribute of type 28', async () => {
+    await fc.assert(
       fc.property(fc.stringMatching(/^skt[a-z0-9]{1,12}$/), (name) => {
         const { bytes, namespaceOffset } = createVeth({
           name,
@@ -162,8 +162,8 @@ describe('the netlink codec', () => {
     }
   });
 
-  it('accepts any bytes as message without an exception', () => {
-    fc.assert(
+  it('accepts any bytes as message without an exception', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
         parseMessage(bytes, 12);
         for (const parse of [

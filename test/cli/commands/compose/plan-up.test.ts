@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   type ExistingContainer,
   planUp,
@@ -58,7 +58,7 @@ describe('planUp', () => {
   for (const [title, services, old, expected] of rows)
     it(title, () => assert.deepEqual(steps(services, old), expected));
 
-  it('returns no steps after its plan was carried out', () => {
+  it('returns no steps after its plan was carried out', async () => {
     const name = fc.constantFrom('a', 'b', 'c');
     const service = fc.record({ service: name, count: fc.nat({ max: 3 }), hash: fc.constantFrom('h', 'x') });
     const container = fc.record({
@@ -66,7 +66,7 @@ describe('planUp', () => {
       number: fc.integer({ min: 1, max: 4 }),
       isRunning: fc.boolean(),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.uniqueArray(service, { selector: (one) => one.service }),
         fc.uniqueArray(container, { selector: (one) => `${one.service}${one.number}` }),

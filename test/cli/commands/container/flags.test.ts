@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { programFailureExitCode, runFailureExitCode } from '../../../../cli/commands/container/exit-codes.ts';
 import type { Flags } from '../../../../cli/flag-values.ts';
 import { UsageError } from '../../../../cli/usage.ts';
@@ -29,8 +29,8 @@ describe('detach keys', () => {
     );
   }
 
-  it('are found across reads, and earlier input is forwarded', () => {
-    fc.assert(
+  it('are found across reads, and earlier input is forwarded', async () => {
+    await fc.assert(
       fc.property(keysOf, fc.array(fc.array(byte, { maxLength: 5 }), { maxLength: 8 }), (keys, pieces) => {
         let matched = 0;
         const passed: number[] = [];

@@ -99,7 +99,7 @@ describe('skep run in the foreground', () => {
     });
     await isStopped.promise;
     // Wait until the program is blocked because nothing reads its output.
-    for (let before = -1; before !== sent; ) {
+    for (let before = -1; before !== sent;) {
       before = sent;
       for (let turn = 0; turn < 200; turn++) await new Promise((resolve) => setImmediate(resolve));
     }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   applyMessage,
   byName,
@@ -35,10 +35,10 @@ describe('the state of the cluster in the page', () => {
     assert.equal(after.tasks.size, 0);
   });
 
-  it('is updated by random changes like a map', () => {
+  it('is updated by random changes like a map', async () => {
     const slot = fc.integer({ min: 1, max: 6 });
     const change = fc.record({ put: fc.uniqueArray(slot), gone: fc.uniqueArray(slot), sinceMs: fc.nat() });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(change), (changes) => {
         let cluster = EMPTY_CLUSTER;
         const table = new Map<string, TaskRow>();

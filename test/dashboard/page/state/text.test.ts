@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { curvePath, ratePerSecond, shortRate, withSample } from '../../../../dashboard/page/state/curve.ts';
 import {
   eventSubject,
@@ -26,8 +26,8 @@ import { commandLine, readReplicas, restarted, scaled } from '../../../../dashbo
 import { blankServiceSpec } from '../../../../lib/services/blank-service.ts';
 
 describe('the URL of a view', () => {
-  it('can be parsed, also with names in any script', () => {
-    fc.assert(
+  it('can be parsed, also with names in any script', async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: 'grapheme' }), fc.string({ unit: 'grapheme' }), (subject, part) => {
         assert.deepEqual(parseRoute(hrefOf('services', subject, part)), { view: 'services', subject, part });
       }),
@@ -102,8 +102,8 @@ describe('log lines', () => {
     assert.deepEqual(withLines([1, 2, 3], [4, 5], 3), [3, 4, 5]);
   });
 
-  it('are not changed by base64 encoding', () => {
-    fc.assert(
+  it('are not changed by base64 encoding', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array(), (bytes) => assert.deepEqual(bytesOf(base64Of(bytes)), bytes)),
       { seed: 28 },
     );

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Repository, RepositorySpec, RepositoryStatus } from '../../../../lib/domain/objects.ts';
 import {
   afterDeploy,
@@ -172,8 +172,8 @@ describe('the next step for a repository', () => {
     warnings: fc.constantFrom([], ['DB_PASSWORD is not set']),
   });
 
-  it('is never a deployment of an empty or unreadable repository', () => {
-    fc.assert(
+  it('is never a deployment of an empty or unreadable repository', async () => {
+    await fc.assert(
       fc.property(anyRepository, anyComparison, (given, comparison) => {
         for (const finding of [{ problem: 'gone' }, { ...comparison, serviceCount: 0 }]) {
           const step = nextStep(given, finding, NOW_MS);
@@ -186,8 +186,8 @@ describe('the next step for a repository', () => {
     );
   });
 
-  it('is nothing after a deployment', () => {
-    fc.assert(
+  it('is nothing after a deployment', async () => {
+    await fc.assert(
       fc.property(anyRepository, anyComparison, (given, comparison) => {
         const finding = { ...comparison, serviceCount: 1, differences: '', orphans: [] };
         const result = { problem: undefined, syncAnswers: given.syncRequests, nowMs: NOW_MS };

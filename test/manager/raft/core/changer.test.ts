@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { SkepError } from '../../../../lib/errors.ts';
 import {
   applySimpleChange,
@@ -51,8 +51,8 @@ function startTracker(): Tracker {
 const sorted = (ids: Iterable<number>): readonly number[] => [...ids].sort((one, other) => one - other);
 
 describe('a configuration change', () => {
-  it('results in a valid configuration, or is refused without a change, in any sequence', () => {
-    fc.assert(
+  it('results in a valid configuration, or is refused without a change, in any sequence', async () => {
+    await fc.assert(
       fc.property(steps, (sequence) => {
         const tracker = startTracker();
         for (const one of sequence) {
@@ -69,8 +69,8 @@ describe('a configuration change', () => {
     );
   });
 
-  it('results in a configuration whose quorums overlap with those of the previous one', () => {
-    fc.assert(
+  it('results in a configuration whose quorums overlap with those of the previous one', async () => {
+    await fc.assert(
       fc.property(steps, (sequence) => {
         const tracker = startTracker();
         for (const one of sequence) {
@@ -84,8 +84,8 @@ describe('a configuration change', () => {
     );
   });
 
-  it('results in the same members directly and through a joint configuration', () => {
-    fc.assert(
+  it('results in the same members directly and through a joint configuration', async () => {
+    await fc.assert(
       fc.property(memberChanges, memberChange, (setup, last) => {
         const tracker = startTracker();
         for (const one of setup) Object.assign(tracker, change(tracker, ['simple', false, [one]]));
@@ -99,8 +99,8 @@ describe('a configuration change', () => {
     );
   });
 
-  it('can be restored from the configuration in a snapshot', () => {
-    fc.assert(
+  it('can be restored from the configuration in a snapshot', async () => {
+    await fc.assert(
       fc.property(steps, (sequence) => {
         const tracker = startTracker();
         for (const one of sequence) Object.assign(tracker, change(tracker, one));
@@ -142,13 +142,13 @@ function decides({ incoming, outgoing }: Voters, agrees: (id: number) => boolean
 }
 
 describe('an encoded configuration change', () => {
-  it('is decoded without a change', () => {
+  it('is decoded without a change', async () => {
     const confChange: fc.Arbitrary<ConfChange> = fc.record({
       transition: fc.constantFrom('auto', 'joint-implicit', 'joint-explicit'),
       changes: fc.array(fc.record({ kind: memberChange.map(({ kind }) => kind), memberId: fc.maxSafeNat() })),
       context: fc.uint8Array({ maxLength: 40 }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(confChange, (one) =>
         assert.deepEqual(plain(decodeConfChange(encodeConfChange(one))), plain(one)),
       ),
@@ -162,8 +162,8 @@ describe('an encoded configuration change', () => {
     );
   });
 
-  it('is refused if it is truncated or invalid', () => {
-    fc.assert(
+  it('is refused if it is truncated or invalid', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ minLength: 1, maxLength: 30 }), (bytes) => {
         try {
           decodeConfChange(bytes);

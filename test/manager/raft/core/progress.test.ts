@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   addInflight,
   becomeProbe,
@@ -29,9 +29,9 @@ const inflightSteps = fc.array(
 );
 
 describe('the window of messages in flight', () => {
-  it('is a queue with limits on the number of messages and bytes', () => {
+  it('is a queue with limits on the number of messages and bytes', async () => {
     const limits = [fc.integer({ min: 1, max: 12 }), fc.constantFrom(0, 5, 20)] as const;
-    fc.assert(
+    await fc.assert(
       fc.property(...limits, inflightSteps, (maxMessages, maxBytes, steps) => {
         const inflights = createInflights(maxMessages, maxBytes);
         let model: { index: number; bytes: number }[] = [];
@@ -97,9 +97,9 @@ const STEPS: Readonly<Record<string, Operation>> = {
 };
 
 describe('the replication progress of a member', () => {
-  it('always has a next index above the match, and pauses while it waits for a snapshot', () => {
+  it('always has a next index above the match, and pauses while it waits for a snapshot', async () => {
     const steps = fc.array(fc.tuple(fc.constantFrom(...Object.keys(STEPS)), fc.integer({ min: 0, max: 5 })));
-    fc.assert(
+    await fc.assert(
       fc.property(steps, (operations) => {
         const progress = newProgress(5);
         let match = 0;

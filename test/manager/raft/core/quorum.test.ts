@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   jointCommittedIndex,
   jointVoteResult,
@@ -15,8 +15,8 @@ const indexes = fc
 const votes = fc.array(fc.tuple(fc.integer({ min: 1, max: 9 }), fc.boolean())).map((pairs) => new Map(pairs));
 
 describe('a majority quorum', () => {
-  it('commits the highest index that more than half of the voters have', () => {
-    fc.assert(
+  it('commits the highest index that more than half of the voters have', async () => {
+    await fc.assert(
       fc.property(voters, indexes, (ids, acked) => {
         const committed = majorityCommittedIndex(ids, (id) => acked.get(id));
         const holders = (index: number): number =>
@@ -27,8 +27,8 @@ describe('a majority quorum', () => {
     );
   });
 
-  it('wins with more than half of the votes, loses if that is impossible, and is otherwise pending', () => {
-    fc.assert(
+  it('wins with more than half of the votes, loses if that is impossible, and is otherwise pending', async () => {
+    await fc.assert(
       fc.property(voters, votes, (ids, cast) => {
         const yes = [...ids].filter((id) => cast.get(id) === true).length;
         const no = [...ids].filter((id) => cast.get(id) === false).length;
@@ -42,8 +42,8 @@ describe('a majority quorum', () => {
 });
 
 describe('a joint quorum', () => {
-  it('commits the highest index that both majorities have', () => {
-    fc.assert(
+  it('commits the highest index that both majorities have', async () => {
+    await fc.assert(
       fc.property(voters, voters, indexes, (incoming, outgoing, acked) => {
         const held = (id: number): number | undefined => acked.get(id);
         const both = Math.min(majorityCommittedIndex(incoming, held), majorityCommittedIndex(outgoing, held));
@@ -53,8 +53,8 @@ describe('a joint quorum', () => {
     );
   });
 
-  it('wins if both majorities win, and loses if one of them loses', () => {
-    fc.assert(
+  it('wins if both majorities win, and loses if one of them loses', async () => {
+    await fc.assert(
       fc.property(voters, voters, votes, (incoming, outgoing, cast) => {
         const results = [majorityVoteResult(incoming, cast), majorityVoteResult(outgoing, cast)];
         const expected = results.includes('VoteLost')

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { type Entry, limitEntries, NO_DATA, totalEntryBytes } from '../../../../manager/raft/core/entry.ts';
 import { createMemoryStorage, type MemoryStorage } from '../../../../manager/raft/core/log/memory-storage.ts';
 import {
@@ -123,8 +123,8 @@ function applyStep(log: RaftLog, storage: MemoryStorage, model: Model, term: num
 }
 
 describe('the log of a member', () => {
-  it('has the same content as a simple list after any sequence of operations', () => {
-    fc.assert(
+  it('has the same content as a simple list after any sequence of operations', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
         const { log, storage } = createFilledLog([]);
         const model: Model = { terms: [], compacted: 0, committed: 0 };
@@ -191,8 +191,8 @@ describe('the log of a member', () => {
     assert.equal(isUpToDate(log, { term: 1, index: 9 }), false);
   });
 
-  it('returns entries up to a limit in bytes, and at least one', () => {
-    fc.assert(
+  it('returns entries up to a limit in bytes, and at least one', async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.integer({ min: 0, max: 50 }), { minLength: 1, maxLength: 12 }),
         fc.integer({ min: 0, max: 12 }),

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { SkepError } from '../../../../lib/errors.ts';
 import {
   decodeEnvelope,
@@ -36,8 +36,8 @@ function flipped(bytes: Uint8Array, place: number, bit: number): Uint8Array {
 const UNLOCK_KEY = new Uint8Array(32).fill(3);
 
 describe('the key file of a manager', () => {
-  it('is decoded without a change, with or without an unlock key', () => {
-    fc.assert(
+  it('is decoded without a change, with or without an unlock key', async () => {
+    await fc.assert(
       fc.property(anyEnvelope, fc.option(anyKey), (envelope, unlockKey) => {
         const content = decodeEnvelope('f', encodeEnvelope(envelope, unlockKey), unlockKey);
         assert.ok(content.kind === 'open');

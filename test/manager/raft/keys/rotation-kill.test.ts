@@ -6,7 +6,6 @@ import { describe, it } from 'node:test';
 import { openManagerKeys } from '../../../../manager/raft/keys/manager-keys.ts';
 import { filesWithOtherKeys } from '../../../../manager/raft/member/key-rotation.ts';
 import { withFolder } from '../../../harness/folder.ts';
-import { SKIP_REASON } from '../member/number-cluster.ts';
 
 const ROUNDS = 8;
 const LONGEST_MS = 600;
@@ -37,7 +36,7 @@ async function runChild(root: string, first: number, until: 'killed' | 'read'): 
   }
 }
 
-describe('a member that constantly rotates its keys', { skip: SKIP_REASON }, () => {
+describe('a member that constantly rotates its keys', () => {
   it('has every acknowledged entry after several kills, and finally one key', () =>
     withFolder(async (root) => {
       const acknowledged: number[] = [];

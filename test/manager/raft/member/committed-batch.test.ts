@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { packProposals, unpackProposals } from '../../../../manager/raft/member/core/committed-batch.ts';
 
 describe('several proposals in one message', () => {
-  it('are unpacked without a change, including empty ones', () => {
-    fc.assert(
+  it('are unpacked without a change, including empty ones', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.uint8Array({ maxLength: 20 })), (datas) => {
         const batch = packProposals(datas, 5);
         assert.equal(batch.firstProposal, 5);

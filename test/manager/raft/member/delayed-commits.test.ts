@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { type Message, type MessageFields, makeMessage } from '../../../../manager/raft/core/message.ts';
 import {
   createDelayedCommits,
@@ -58,7 +58,7 @@ describe('a message with only a new commit index', () => {
     }
   });
 
-  it('is always followed by one with at least the same commit index', () => {
+  it('is always followed by one with at least the same commit index', async () => {
     const anyMessage = fc.record({
       to: fc.integer({ min: 2, max: 3 }),
       term: fc.integer({ min: 1, max: 3 }),
@@ -66,7 +66,7 @@ describe('a message with only a new commit index', () => {
       commit: fc.integer({ min: 1, max: 5 }),
       entries: fc.constantFrom([], [ENTRY]),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(anyMessage), (all) => {
         const commits = createDelayedCommits();
         const sent = all.map(append).flatMap((message) => delayCommit(commits, message));

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { createFrameReader, packFrame } from '../../../../manager/raft/member/peer-stream.ts';
 import { refusal } from '../../../harness/refusal.ts';
 
@@ -14,8 +14,8 @@ function cutAt(bytes: Buffer, places: readonly number[]): readonly Buffer[] {
 }
 
 describe('frames', () => {
-  it('are read without a change, regardless of how the data are divided', () => {
-    fc.assert(
+  it('are read without a change, regardless of how the data are divided', async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.uint8Array({ maxLength: MAX_BYTES }), { maxLength: 12 }),
         fc.array(fc.nat(), { maxLength: 30 }),

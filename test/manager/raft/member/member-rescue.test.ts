@@ -12,13 +12,7 @@ import { withFolder } from '../../../harness/folder.ts';
 import { refusal } from '../../../harness/refusal.ts';
 import { numberParts } from '../number-parts.ts';
 import { entriesOf, filesOf, KEY } from '../raft-samples.ts';
-import {
-  type ChildMember,
-  type NumberCluster,
-  type NumberState,
-  SKIP_REASON,
-  withCluster,
-} from './number-cluster.ts';
+import { type ChildMember, type NumberCluster, type NumberState, withCluster } from './number-cluster.ts';
 
 const log = (): void => {};
 const ADDRESS = { address: '127.0.0.1:1', commonName: 'node-1' };
@@ -146,7 +140,7 @@ describe('seedMember', () => {
     }));
 });
 
-describe('a cluster that is restored from one member or a backup', { skip: SKIP_REASON }, () => {
+describe('a cluster that is restored from one member or a backup', () => {
   it('has every acknowledged write, and accepts new members', () =>
     withCluster(
       [1, 2, 3],

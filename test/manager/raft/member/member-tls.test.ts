@@ -6,7 +6,6 @@ import { eventually } from '../../../harness/eventually.ts';
 import { withFolder } from '../../../harness/folder.ts';
 import { freePort } from '../../../harness/free-port.ts';
 import { KEY } from '../raft-samples.ts';
-import { SKIP_REASON } from './number-cluster.ts';
 import { createRoots, type Identity, peersAt, type Roots, tlsOf } from './roots.ts';
 
 /** Starts two founding members, the second with the given identity. Returns whether they elect a leader. */
@@ -49,7 +48,7 @@ async function hasLeader(roots: Roots, second: Identity, hasTime: () => boolean)
   return result;
 }
 
-describe('members with TLS', { skip: SKIP_REASON }, () => {
+describe('members with TLS', () => {
   it('accept managers of the same cluster', async () => {
     const roots = await createRoots();
     assert.equal(await hasLeader(roots, await roots.identity('node-2', 'manager'), () => true), true);

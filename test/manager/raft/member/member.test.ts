@@ -8,7 +8,6 @@ import {
   type ChildSettings,
   type NumberCluster,
   type NumberState,
-  SKIP_REASON,
   withCluster,
 } from './number-cluster.ts';
 
@@ -57,7 +56,7 @@ async function hasAll(member: ChildMember, last: number): Promise<NumberState> {
   });
 }
 
-describe('three members', { skip: SKIP_REASON }, () => {
+describe('three members', () => {
   it('keep every acknowledged write when the leader is killed, and update it after its restart', () =>
     withCluster(THREE, async (cluster) => {
       await startAll(cluster);
@@ -189,7 +188,7 @@ async function killAfter(cluster: NumberCluster, count: number) {
   return { file, whole: await readFile(file) };
 }
 
-describe('a single member', { skip: SKIP_REASON }, () => {
+describe('a single member', () => {
   it('becomes the leader, keeps its entries after a kill, and discards an incomplete last record', () =>
     withCluster([1], async (cluster) => {
       const { file, whole } = await killAfter(cluster, 20);

@@ -12,11 +12,6 @@ const START_TIMEOUT_MS = 60_000;
 /** Half of the production value, for faster elections. */
 const TICK_MS = 50;
 
-/** The reason why these tests are skipped without a build: Node.js 20 only loads TypeScript in the main thread. */
-export const SKIP_REASON = import.meta.url.endsWith('.ts')
-  ? 'threads need the compiled code: npm test'
-  : false;
-
 export interface NumberState {
   readonly numbers: readonly number[];
   readonly restores: number;

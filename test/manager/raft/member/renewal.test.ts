@@ -10,7 +10,6 @@ import { withFolder } from '../../../harness/folder.ts';
 import { freePort } from '../../../harness/free-port.ts';
 import { refusal } from '../../../harness/refusal.ts';
 import { KEY } from '../raft-samples.ts';
-import { SKIP_REASON } from './number-cluster.ts';
 import { createRoots, peersAt, type Roots, tlsOf } from './roots.ts';
 
 const log = (): void => {};
@@ -70,7 +69,7 @@ async function startThree(roots: Roots, root: string, onTerm: (term: number) => 
   return members;
 }
 
-describe('the renewal of a certificate', { skip: SKIP_REASON }, () => {
+describe('the renewal of a certificate', () => {
   it('replaces the certificate of a running member without an election or a failed write, with TLS 1.3 only', () =>
     withFolder(async (root) => {
       const roots = await createRoots();

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { SkepError } from '../../../../lib/errors.ts';
 import { type ConfChange, encodeConfChange } from '../../../../manager/raft/core/confchange.ts';
 import { type Entry, NO_DATA } from '../../../../manager/raft/core/entry.ts';
@@ -61,8 +61,8 @@ const anyChange: fc.Arbitrary<ConfChange> = fc.record({
 });
 
 describe('planSingleVoter', () => {
-  it('returns valid changes that result in a single voter, after any sequence of changes', () => {
-    fc.assert(
+  it('returns valid changes that result in a single voter, after any sequence of changes', async () => {
+    await fc.assert(
       fc.property(fc.array(anyChange, { maxLength: 8 }), fc.constantFrom(1, 2, 4), (history, id) => {
         const member = applyingMember(START);
         const entries: Entry[] = [];

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { applyUpdateFlags, specOfCreate } from '../../../../cli/commands/service/core/service-flags.ts';
 import type { Flags } from '../../../../cli/flag-values.ts';
 import type { ServiceSpec } from '../../../../lib/domain/objects.ts';
@@ -115,7 +115,7 @@ describe('the password and the allow list of a site', () => {
         { labelAdd: [`${MIDDLEWARES}=login`] },
       ],
     );
-    const sequence = fc.asyncProperty(
+    const sequence = fc.property(
       fc.constantFrom<Flags>(OWN, { label: LABELS }),
       fc.array(change, { maxLength: 8 }),
       async (first, changes) => {

@@ -139,7 +139,7 @@ function partsOf(text: string): readonly string[] {
   const bytes = Buffer.from(text);
   if (bytes.length <= MAX_SYSLOG_TEXT_BYTES) return [text];
   const parts: string[] = [];
-  for (let start = 0; start < bytes.length; ) {
+  for (let start = 0; start < bytes.length;) {
     let end = Math.min(bytes.length, start + MAX_SYSLOG_TEXT_BYTES);
     while (((bytes[end] ?? 0) & 0xc0) === 0x80) end--;
     parts.push(bytes.toString('utf8', start, end));

@@ -1,7 +1,6 @@
 // Decides which logs of forgotten tasks a node keeps.
 
 import type { TaskState } from '../../../../../lib/domain/objects.ts';
-import { groupBy } from '../../../../../lib/lists.ts';
 import { HOUR_MS } from '../../../../../lib/text/units.ts';
 
 export const MAX_LOGS_OF_SERVICE = 100;
@@ -83,7 +82,7 @@ export function logsToRemove(
   const removed = logs.filter(isExpired);
   const recent = logs.filter((log) => !isExpired(log));
   const shares = [
-    ...groupBy(recent, ({ serviceId, sidecar }) => `${serviceId}/${sidecar?.name ?? ''}`).values(),
+    ...Map.groupBy(recent, ({ serviceId, sidecar }) => `${serviceId}/${sidecar?.name ?? ''}`).values(),
   ].map((ofService): Share => {
     const ordered = inOrderOfRemoval(ofService);
     removed.push(...ordered.splice(0, Math.max(0, ordered.length - MAX_LOGS_OF_SERVICE)));

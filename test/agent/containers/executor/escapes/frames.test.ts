@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   bytesField,
   encodeRequest,
@@ -125,7 +125,7 @@ async function fuzz(node: TestNode, runs: number, running: string): Promise<void
     { weight: 1, arbitrary: anyFrameTo(running) },
   );
   await fc.assert(
-    fc.asyncProperty(fc.array(frame, { minLength: 1, maxLength: 6 }), async (frames) => {
+    fc.property(fc.array(frame, { minLength: 1, maxLength: 6 }), async (frames) => {
       const raw = await connectRaw(node.socketPath);
       for (const frame of frames) raw.send(frame);
       await raw.receive(2);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   compileFilter,
   createFilterSource,
@@ -123,8 +123,8 @@ function defaultFilter(
 }
 
 describe('a compiled seccomp filter', () => {
-  it('has the same result as its profile for any system call', () => {
-    fc.assert(
+  it('has the same result as its profile for any system call', async () => {
+    await fc.assert(
       fc.property(
         profile,
         fc.array(fc.tuple(fc.nat(), args), { minLength: 8, maxLength: 8 }),

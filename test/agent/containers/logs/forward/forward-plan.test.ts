@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   advanced,
   CONFIRM_MS,
@@ -18,7 +18,7 @@ const fileSizes = (...sizes: readonly (readonly [string, number])[]): readonly F
   sizes.map(([key, size]) => ({ key, size }));
 
 describe('the progress of log forwarding', () => {
-  it('counts a batch as received if the connection stayed open long enough after it', () => {
+  it('counts a batch as received if the connection stayed open long enough after it', async () => {
     const batches = fc
       .array(fc.nat(10_000), { maxLength: 20 })
       .map((times) =>
@@ -26,7 +26,7 @@ describe('the progress of log forwarding', () => {
           .sort((left, right) => left - right)
           .map((sentAtMs, index): SentBatch => ({ end: cursorAt('a', index), sentAtMs })),
       );
-    fc.assert(
+    await fc.assert(
       fc.property(batches, fc.nat(20_000), (sent, nowMs) => {
         const { cursor, open } = confirm(sent, nowMs);
         const old = sent.filter(({ sentAtMs }) => nowMs - sentAtMs >= CONFIRM_MS);
@@ -36,7 +36,7 @@ describe('the progress of log forwarding', () => {
     );
   });
 
-  it('counts all removed bytes that were not sent', () => {
+  it('counts all removed bytes that were not sent', async () => {
     // Files have increasing numbers, and rotation removes the oldest.
     const cases = fc.record({
       sizes: fc.array(fc.integer({ min: 1, max: 1_000 }), { minLength: 1, maxLength: 12 }),
@@ -44,7 +44,7 @@ describe('the progress of log forwarding', () => {
       known: fc.tuple(fc.nat(11), fc.nat(11)),
       later: fc.nat(11),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(cases, ({ sizes, cursor: wish, known, later }) => {
         const files = sizes.map((size, index) => ({ key: `f${index}`, size }));
         const last = files.length - 1;
@@ -89,7 +89,7 @@ describe('the progress of log forwarding', () => {
     assert.deepEqual(advanced(before, cursorAt('d', 2)).files, before.files);
   });
 
-  it('is the same after it is written and parsed, and a damaged file is ignored', () => {
+  it('is the same after it is written and parsed, and a damaged file is ignored', async () => {
     const state: ForwardState = { cursor: cursorAt('a', 4), files: fileSizes(['a', 9]), lostBytes: 7 };
     assert.deepEqual(parseState(JSON.stringify(state)), state);
     const bad = [
@@ -101,6 +101,6 @@ describe('the progress of log forwarding', () => {
       '{"files":[null]}',
     ];
     for (const text of bad) assert.deepEqual(parseState(text), NOTHING_SENT, text);
-    fc.assert(fc.property(fc.jsonValue(), (value) => void parseState(JSON.stringify(value))));
+    await fc.assert(fc.property(fc.jsonValue(), (value) => void parseState(JSON.stringify(value))));
   });
 });

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   jsonMessage,
   syslogMessages,
@@ -24,10 +24,10 @@ describe('an RFC 5424 message', () => {
     assert.match(syslogMessages(record('bad\n', 'stderr'), 16, origin)[0] ?? '', /^<131>1 /);
   });
 
-  it('is one line with a valid header for any host, tag and text', () => {
+  it('is one line with a valid header for any host, tag and text', async () => {
     const header = /^<\d{1,3}>1 \S+Z [\x21-\x7e]{1,255} [\x21-\x7e]{1,48} [\x21-\x7e]{1,12} - - /;
     const texts = fc.tuple(fc.string({ unit: 'binary', maxLength: 80 }), fc.string({ maxLength: 300 }));
-    fc.assert(
+    await fc.assert(
       fc.property(texts, fc.string({ unit: 'binary' }), ([hostname, tag], text) => {
         const [message = '', ...others] = syslogMessages(record(text), 23, {
           hostname,

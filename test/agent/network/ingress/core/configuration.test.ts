@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   configurationText,
   sharedSections,
@@ -69,7 +69,7 @@ describe('the configuration of HAProxy', { skip }, () => {
       ...{ hasIpv6: true, hasOwnUser: false, memoryBytes: 2 ** 30, maxOpenFiles: 4_000 },
       ...{ trustedProxies: ['10.0.0.0/8', 'fd00::/8'], usesProxyProtocol: true },
     };
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(ingress, { minLength: SERVICES, maxLength: SERVICES }), (routings) => {
         const plan = planIngress({
           ...{ networkId: 'i', backends: [], certificates: [], challenges: [] },

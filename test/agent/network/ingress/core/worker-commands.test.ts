@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   type IngressPlan,
   type PlannedServer,
@@ -65,8 +65,8 @@ const actual = fc.dictionary(
 const routes = fc.dictionary(fc.constantFrom('x/', 'y/', 'z/'), fc.constantFrom('one', 'two'));
 
 describe('the commands for an HAProxy worker', () => {
-  it('change any state to any plan, and never leave a service without tasks meanwhile', () => {
-    fc.assert(
+  it('change any state to any plan, and never leave a service without tasks meanwhile', async () => {
+    await fc.assert(
       fc.property(planned, actual, routes, routes, (wanted, present, wantedRoutes, presentRoutes) => {
         const plan: IngressPlan = {
           ...NOTHING,
@@ -92,7 +92,7 @@ describe('the commands for an HAProxy worker', () => {
     );
   });
 
-  it('give each request its old or its new route at any moment', () => {
+  it('give each request its old or its new route at any moment', async () => {
     const keys = [
       'a.b/http/x/y',
       'a.b/http/x',
@@ -105,7 +105,7 @@ describe('the commands for an HAProxy worker', () => {
     const maps = (value: string) =>
       fc.shuffledSubarray(keys).map((some) => new Map(some.map((key) => [key, `${value}${key}`])));
     const routeIn = (map: ReadonlyMap<string, string>) => map.get(keys.find((key) => map.has(key)) ?? '');
-    fc.assert(
+    await fc.assert(
       fc.property(maps('old'), maps('new'), (old, wanted) => {
         const before = {
           servers: new Map(),
