@@ -24,7 +24,7 @@ const STATE = `dpkg-query --show --showformat='\${db:Status-Status} ' skep; tail
 /** Moves a library that only the new package needs to a mirror, whose list the server has not fetched. */
 const WITHOUT_LIBRARY = `set -e; mkdir -p /srv/debian/library/DEBIAN; cd /srv/debian
   dpkg-query --status libatomic1 | grep -v ^Status: > library/DEBIAN/control
-  cp -a --parents /usr/lib/*/libatomic.so.1* library; dpkg-deb --build library; apt-ftparchive packages . > Packages
+  tar -c /usr/lib/*/libatomic.so.1* | tar -x -C library; dpkg-deb --build library; apt-ftparchive packages . > Packages
   echo 'deb [trusted=yes] file:/srv/debian ./' > /etc/apt/sources.list
   dpkg --purge --force-depends libatomic1; rm -rf /etc/apt/sources.list.d/* /var/lib/apt/lists/*`;
 const CONTAINERS = 'pgrep --exact httpd';
