@@ -39,13 +39,17 @@ function watchRun({ clock }: LocalContext, record: LocalRecord): WatchedRun {
   return { endMs: () => endMs, release: () => record.listeners.delete(check) };
 }
 
-export function localLogs(context: LocalContext): readonly LoggedContainer[] {
-  return [...context.records.values()].map((record) => ({
+export function localLogs(
+  context: LocalContext,
+  records: Iterable<LocalRecord> = context.records.values(),
+): readonly LoggedContainer[] {
+  return [...records].map((record) => ({
     id: record.stored.id,
     name: record.stored.spec.name,
     spec: record.stored.spec.container,
     path: () => logPathOf(context, record.stored.id),
     isLive: () => isWrittenTo(record),
+    endedRuns: record.exits,
   }));
 }
 

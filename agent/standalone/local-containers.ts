@@ -251,6 +251,7 @@ async function forget(context: LocalContext, record: LocalRecord): Promise<void>
   const { id, removesVolumes, keptVolumes } = record.stored;
   if (removesVolumes) await context.volumes.releaseAndPrune(id, keptVolumes);
   else context.volumes.release(id);
+  await context.finishLog(record);
   // From now on the container has no record. After a crash, the supervisor removes it from the keeper.
   await context.files.discard(id);
   if (record.container !== undefined) await context.executor.remove(id);

@@ -79,6 +79,8 @@ export interface LocalDependencies extends Seams {
   readonly cgroupParent: string;
   readonly tasks: () => readonly TaskContainer[];
   readonly taskLogPath: (taskId: string) => string;
+  /** Forwards the rest of a container's log before it is removed. Must not reject. */
+  readonly finishLog: (record: LocalRecord) => Promise<void>;
   readonly swarmPorts: () => readonly UsedPort[];
   readonly hasIpv6: boolean;
 }

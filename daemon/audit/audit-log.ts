@@ -177,7 +177,7 @@ export function openAuditLog(options: AuditLogOptions): AuditLog {
       ? []
       : [
           startForwarder(
-            { containerId: series, path, receiver, tag: 'skep-audit', isLive: () => true },
+            { containerId: series, path, receiver, tag: 'skep-audit', isLive: () => true, endedRuns: 0 },
             options,
           ),
         ],

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import type { ContainerNetwork } from '../../agent/containers/executor/executor.ts';
-import { taskLogSources } from '../../agent/containers/logs/forward/log-sources.ts';
+import { endedTaskLog, taskLogSources } from '../../agent/containers/logs/forward/log-sources.ts';
 import { openKeptLogs } from '../../agent/containers/logs/kept/kept-logs.ts';
 import { publishLogs } from '../../agent/containers/logs/log-publisher.ts';
 import type { SwarmAgent } from '../../agent/engine.ts';
@@ -262,13 +262,14 @@ function followEngine({ engine }: AgentDependencies, listener: () => void): read
 }
 
 function workerBasics({ options, engine, clock, log }: AgentDependencies) {
-  const { executor, images, volumes, facts } = engine;
+  const { executor, images, volumes, facts, forwarding } = engine;
   return {
     ...{ executor, images, volumes, facts, clock, log },
     keeperInstance: executor.keeperInstance,
     holdImage: images.hold,
     networkFor: (task: Task) => networkFor(engine.network, task),
     folder: workerFolder(options.dataRoot),
+    finishLog: (task: Task, path: string) => forwarding.finish(endedTaskLog(task, path, options.logDriver)),
     stopsFolder: join(options.runRoot, 'stops'),
   };
 }

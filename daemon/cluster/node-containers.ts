@@ -20,7 +20,7 @@ export async function openNodeContainers(dependencies: NodeContainersDependencie
   const { options, engine, membership, networks, clock, random, log } = dependencies;
   const { executor, images, volumes, network } = engine;
   const { dataRoot, cgroupParent } = options;
-  const containers = await createLocalContainers({
+  const containers: LocalContainers = await createLocalContainers({
     executor,
     keeperInstance: () => executor.keeperInstance,
     images,
@@ -34,6 +34,8 @@ export async function openNodeContainers(dependencies: NodeContainersDependencie
     cgroupParent,
     tasks: () => membership.active()?.agent.worker.containers() ?? [],
     taskLogPath: (taskId) => taskLogPath(workerFolder(dataRoot), taskId),
+    finishLog: (record) =>
+      engine.forwarding.finish(logSources(localLogs(containers.context, [record]), options.logDriver)),
     hasIpv6: await kernelHasIpv6(),
     swarmPorts: () => swarmPorts(network.networkState(), membership.active()?.state.nodeId ?? ''),
     clock,

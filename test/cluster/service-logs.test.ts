@@ -10,6 +10,7 @@ import { duringSuite } from '../harness/during-suite.ts';
 import { bringUp, eventually, requireSkep, skep, skip } from './test-cluster.ts';
 
 const LONG = `i=0; while [ $i -lt 2 ]; do head -c 100000 /dev/zero | tr '\\0' a; echo $i; i=$((i+1)); done; exec sleep 100000`;
+const SHORT_RUNS = 4;
 const HOST = 'h1';
 const IMAGE = 'hello-web:1';
 const COUNT = 'i=0; while [ $i -lt 400 ]; do echo line $i; i=$((i+1)); done; echo counted; exec sleep 100000';
@@ -96,6 +97,18 @@ describe('the log driver of a service', { skip }, () => {
         assert.match(text, new RegExp(`^<134>1 \\S+Z ${HOST} sending\\.1\\.\\w+ \\w{12} - - line ${n}$`));
       assert.ok((await manage('service', 'logs', '--raw', 'sending')).endsWith('line 399\ncounted\n'));
       await manage('service', 'rm', 'sending');
+      // These end sooner than the node looks for new logs.
+      const flags = ['--log-driver', 'syslog', '--log-opt', `syslog-address=unix://${path}`];
+      const count = (word: string) => received.split(` - - ${word}\n`).length - 1;
+      await manage('create', '--name', 'short', ...flags, IMAGE, 'echo', 'again');
+      for (let run = 1; run <= SHORT_RUNS; run++) {
+        await manage('run', '--rm', ...flags, IMAGE, 'echo', 'removed');
+        await manage('start', '--attach', 'short');
+        await eventually(`run ${run} has arrived`, async () =>
+          count('removed') >= run && count('again') >= run ? '' : `${count('removed')}, ${count('again')}`,
+        );
+      }
+      await manage('rm', 'short');
     } finally {
       for (const socket of sockets) socket.destroy();
       server.close();

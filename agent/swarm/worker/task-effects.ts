@@ -235,6 +235,7 @@ async function forget(context: WorkerContext, record: TaskRecord): Promise<void>
   const { id } = record.task;
   record.releaseImage();
   await context.volumes.releaseAndPrune(id);
+  await context.finishLog?.(record.task, taskLogPath(context.folder, id));
   const logFolder = taskLogFolder(context.folder, id);
   const { task, status } = record.sidecar?.main ?? record;
   if (!isSidecar(task)) await context.keepLog?.(task, status, logFolder, record.sidecar?.name);

@@ -36,6 +36,8 @@ export interface WorkerDependencies {
   readonly folder: string;
   /** A folder in memory, which records the stop of a task even if the disk is full or hangs. */
   readonly stopsFolder?: string;
+  /** Forwards the rest of a task's log before it is removed. Must not reject. */
+  readonly finishLog?: (task: Task, logPath: string) => Promise<void>;
   /** May move the folder of a task's log away before it is removed. Must not reject. */
   readonly keepLog?: (task: Task, status: TaskStatus, logFolder: string, sidecar?: string) => Promise<void>;
   readonly clock: Clock;

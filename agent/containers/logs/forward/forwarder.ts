@@ -36,6 +36,8 @@ export interface LogSource {
   readonly tag: string;
   /** Returns false when the log is complete. */
   readonly isLive: () => boolean;
+  /** How many runs of the container have ended. Each may have added lines. */
+  readonly endedRuns: number;
 }
 
 export interface ForwarderDependencies {
@@ -53,12 +55,15 @@ interface ForwarderRun extends ForwarderDependencies {
   isDown: boolean;
   /** The time at which a stopping forwarder gives up; null until `stop` is called. */
   stopAtMs: number | null;
+  /** The log gets no more lines, whatever its source says. */
+  isComplete: boolean;
   connection: ReceiverConnection | null;
   wake: () => void;
 }
 
 /** Resolves after the delay, or earlier when the forwarder is stopped. */
-function pause(run: ForwarderRun, delayMs: number): Promise<void> {
+async function pause(run: ForwarderRun, delayMs: number): Promise<void> {
+  if (run.stopAtMs !== null) return;
   return new Promise((resolve) => {
     const cancel = run.clock.schedule(delayMs, resolve);
     run.wake = () => {
@@ -185,7 +190,8 @@ async function sendAll(run: ForwarderRun, reader: LineReader, connection: Receiv
     const failure = connection.failure();
     if (failure !== null) throw failure;
     sent = await confirmReceived(run, reader, sent);
-    const live = run.source.isLive();
+    const live = !run.isComplete && run.source.isLive();
+    const isLast = run.stopAtMs !== null;
     const batch = await reader.read();
     if (batch !== null) {
       await sendRecords(run, connection, batch.records);
@@ -200,7 +206,7 @@ async function sendAll(run: ForwarderRun, reader: LineReader, connection: Receiv
     if (grew) continue;
     // While the container runs, the rest of an unfinished line may still come.
     if (!live) sent = await sendUnfinished(run, reader, connection, sent);
-    if (run.stopAtMs !== null || (!live && sent.length === 0)) return;
+    if (isLast || (!live && sent.length === 0)) return;
     await pause(run, PERIOD_MS);
   }
 }
@@ -237,7 +243,8 @@ async function runConnection(run: ForwarderRun, files: readonly LogFile[]): Prom
 
 async function forward(run: ForwarderRun): Promise<void> {
   run.state = parseState(await readFile(statePath(run.source.path), 'utf8').catch(() => ''));
-  while (run.stopAtMs === null) {
+  for (let isLast = false; !isLast && !isOverdue(run);) {
+    isLast = run.stopAtMs !== null;
     const live = run.source.isLive();
     const files = await openLogFiles(run.source.path);
     if (files.length === 0) {
@@ -247,7 +254,7 @@ async function forward(run: ForwarderRun): Promise<void> {
     }
     if (await runConnection(run, files)) return;
     run.retryMs = nextPauseMs(RETRIES, run.retryMs);
-    if (run.stopAtMs === null) await pause(run, run.retryMs);
+    await pause(run, run.retryMs);
   }
 }
 
@@ -267,6 +274,7 @@ export function startForwarder(source: LogSource, dependencies: ForwarderDepende
     retryMs: 0,
     isDown: false,
     stopAtMs: null,
+    isComplete: false,
     connection: null,
     wake: () => undefined,
   };
@@ -280,7 +288,8 @@ export function startForwarder(source: LogSource, dependencies: ForwarderDepende
     /** Resolves when all of a complete log was sent, or after `stop`. */
     done,
     /** Sends the rest for at most `graceMs`, then stops. */
-    stop: (graceMs: number) => {
+    stop: (graceMs: number, isComplete = false) => {
+      run.isComplete = isComplete;
       run.stopAtMs = run.clock.nowMs() + graceMs;
       run.wake();
       const cancel = run.clock.schedule(graceMs, () => run.connection?.close());

@@ -10,6 +10,7 @@ interface Entry {
   readonly source: LogSource;
   readonly forwarder: Forwarder;
   isDone: boolean;
+  isRemoved: boolean;
 }
 
 export type LogForwarding = ReturnType<typeof createLogForwarding>;
@@ -22,12 +23,19 @@ export function createLogForwarding(dependencies: ForwarderDependencies) {
   let cancel = (): void => undefined;
   let isClosed = false;
 
-  function start(source: LogSource): void {
-    const entry: Entry = { source, forwarder: startForwarder(source, dependencies), isDone: false };
+  /** Starts a forwarder for a new log, or for one that a restarted container has continued. */
+  function entryOf(source: LogSource): Entry {
+    const known = entries.get(source.containerId);
+    const isContinued =
+      known?.isDone === true && (source.isLive() || source.endedRuns !== known.source.endedRuns);
+    if (known !== undefined && (known.isRemoved || !isContinued)) return known;
+    const forwarder = startForwarder(source, dependencies);
+    const entry: Entry = { source, forwarder, isDone: false, isRemoved: false };
     entries.set(source.containerId, entry);
     void entry.forwarder.done.then(() => {
       entry.isDone = true;
     });
+    return entry;
   }
 
   function end({ source, forwarder }: Entry, graceMs: number): void {
@@ -42,11 +50,18 @@ export function createLogForwarding(dependencies: ForwarderDependencies) {
     for (const provider of providers) for (const source of provider()) wanted.set(source.containerId, source);
     for (const entry of [...entries.values()])
       if (!wanted.has(entry.source.containerId)) end(entry, STOP_GRACE_MS);
-    for (const source of wanted.values()) {
-      const entry = entries.get(source.containerId);
-      // A restarted container continues its log.
-      if (entry === undefined || (entry.isDone && source.isLive())) start(source);
-    }
+    for (const source of wanted.values()) entryOf(source);
+  }
+
+  async function finish(source: LogSource): Promise<void> {
+    if (isClosed) return;
+    const entry = entryOf(source);
+    entry.isRemoved = true;
+    entry.forwarder.stop(STOP_GRACE_MS, true);
+    const { promise: timeout, resolve } = Promise.withResolvers<void>();
+    const cancelTimeout = dependencies.clock.schedule(STOP_GRACE_MS, resolve);
+    await Promise.race([entry.forwarder.done, timeout]);
+    cancelTimeout();
   }
 
   function reconcilePeriodically(): void {
@@ -62,6 +77,8 @@ export function createLogForwarding(dependencies: ForwarderDependencies) {
       if (!isClosed) reconcilePeriodically();
       return () => providers.delete(sources);
     },
+    /** Sends the rest of logs that are about to be removed. Resolves when that is done, or after a few seconds. */
+    finish: async (sources: readonly LogSource[]) => void (await Promise.all(sources.map(finish))),
     /** Stops immediately. The next agent sends the rest. */
     close: async () => {
       isClosed = true;

@@ -13,10 +13,11 @@ export interface LoggedContainer {
   readonly path: () => string;
   /** False when the log is complete. */
   readonly isLive: () => boolean;
+  readonly endedRuns: number;
 }
 
 function sourceOf(container: LoggedContainer, nodeDriver: LogDriver): readonly LogSource[] {
-  const { id, name, spec, path, isLive } = container;
+  const { id, name, spec, path, isLive, endedRuns } = container;
   // Return early: this runs every second for every container, and few containers forward their logs.
   if (!forwardsLogs(effectiveLogDriver(spec.logDriver, nodeDriver).name)) return [];
   let settings: LogSettings;
@@ -28,7 +29,7 @@ function sourceOf(container: LoggedContainer, nodeDriver: LogDriver): readonly L
   }
   if (settings.receiver === null) return [];
   const tag = logTag(settings, { id, name, imageName: spec.image });
-  return [{ containerId: id, path: path(), receiver: settings.receiver, tag, isLive }];
+  return [{ containerId: id, path: path(), receiver: settings.receiver, tag, isLive, endedRuns }];
 }
 
 export function logSources(
@@ -51,6 +52,12 @@ export function taskLogSources(logs: TaskLogs, nodeDriver: LogDriver): readonly 
     spec: mainContainerOf(task.spec),
     path: () => logs.logPath(task.id),
     isLive: () => logs.isLive(task.id),
+    // A task runs once.
+    endedRuns: 0,
   }));
   return logSources(containers, nodeDriver);
+}
+
+export function endedTaskLog(task: Task, path: string, nodeDriver: LogDriver): readonly LogSource[] {
+  return taskLogSources({ tasks: () => [task], logPath: () => path, isLive: () => false }, nodeDriver);
 }

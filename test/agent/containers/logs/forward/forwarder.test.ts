@@ -12,6 +12,7 @@ import {
 } from '../../../../../agent/containers/logs/forward/forwarder.ts';
 import { createLogForwarding } from '../../../../../agent/containers/logs/forward/forwarding.ts';
 import type { LogReceiver } from '../../../../../lib/validation/log-driver.ts';
+import { systemClock } from '../../../../../platform/system-clock.ts';
 import { eventually } from '../../../../harness/eventually.ts';
 import { makeFolder } from '../../../../harness/folder.ts';
 import { createLogWriter, partsOf } from '../log-writer.ts';
@@ -105,7 +106,14 @@ describe('the forwarding of a log', () => {
   });
 
   function start(receiver: LogReceiver, isLive = () => true, usedClock = clock): Forwarder {
-    const source: LogSource = { containerId: 'abcdefghijklmnop', path, receiver, tag: 'web.1', isLive };
+    const source: LogSource = {
+      containerId: 'abcdefghijklmnop',
+      path,
+      receiver,
+      tag: 'web.1',
+      isLive,
+      endedRuns: 0,
+    };
     const forwarder = startForwarder(source, { hostname: 'h1', clock: usedClock, log });
     running.push(forwarder);
     return forwarder;
@@ -296,7 +304,14 @@ describe('the forwarding of a log', () => {
     write(writer, 0, 2);
     let wanted = true;
     let live = false;
-    const source = { containerId: 'c', path, receiver: tcp(server.port), tag: 't', isLive: () => live };
+    const source = {
+      containerId: 'c',
+      path,
+      receiver: tcp(server.port),
+      tag: 't',
+      isLive: () => live,
+      endedRuns: 0,
+    };
     const forwarding = createLogForwarding({ hostname: 'h1', clock, log });
     const takeBack = forwarding.addSources(() => (wanted ? [source] : []));
     try {
@@ -317,6 +332,22 @@ describe('the forwarding of a log', () => {
       await forwarding.close();
       await server.down();
     }
+  });
+
+  it('sends a log that it has not listed yet before its removal, with its unfinished line', async () => {
+    const server = await createLineServer();
+    const writer = createLogWriter(path, 1_000_000, 2);
+    write(writer, 0, 2);
+    writer.write('unfinished', 0);
+    const receiver = tcp(server.port);
+    const forwarding = createLogForwarding({ hostname: 'h1', clock: systemClock, log });
+    await forwarding.finish([
+      { containerId: 'c', path, receiver, tag: 't', isLive: () => true, endedRuns: 1 },
+    ]);
+    rmSync(path);
+    await eventually('the lines', () => server.lines.length === 3);
+    assert.match(server.lines[2] ?? '', /unfinished/);
+    await forwarding.close();
   });
 });
 
