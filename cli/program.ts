@@ -111,13 +111,18 @@ function printError(thrown: unknown, context: Context, called: SkepCommand): num
  * interrupted. `run`, `exec` and similar commands return the exit code of the container. Errors are printed in one line
  * to standard error.
  */
-export async function runCommandLine(argv: readonly string[], terminal: Terminal): Promise<number> {
+export async function runCommandLine(
+  argv: readonly string[],
+  terminal: Terminal,
+  onAction: (command: Command) => void = () => undefined,
+): Promise<number> {
   let exitCode = 0;
   const { program, context } = buildProgram(terminal, (code) => {
     exitCode = code;
   });
   await addCommands(program, context, argv);
   arrangeHelp(program);
+  program.hook('preAction', (_, command) => onAction(command));
   let called = program;
   throwErrors(program, terminal, (command) => {
     called = command;
@@ -130,10 +135,19 @@ export async function runCommandLine(argv: readonly string[], terminal: Terminal
   }
 }
 
+/** The commands that change nothing, and whose exit code says nothing beyond their output. */
+const SHOWING_COMMANDS =
+  `audit df events explain get history images info inspect logs ls nodes port ps runs search
+  services silences snapshots stats tasks top version whoami`.split(/\s+/);
+
 /** Runs the command line of this process. Called by start.ts. */
 export async function main(): Promise<void> {
+  let onlyShows = true;
+  const terminal = processTerminal(() => onlyShows);
   // Setting exitCode lets pipes drain before the process ends.
-  process.exitCode = await runCommandLine(process.argv.slice(2), processTerminal());
+  process.exitCode = await runCommandLine(process.argv.slice(2), terminal, (command) => {
+    onlyShows = SHOWING_COMMANDS.includes(command.name());
+  });
 }
 
 export const COMMAND_GROUPS: readonly CommandPart[] = [

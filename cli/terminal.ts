@@ -5,7 +5,7 @@ import { createInterface, type Interface } from 'node:readline';
 import { Writable } from 'node:stream';
 import { SkepError } from '../lib/errors.ts';
 import type { Terminal } from './context.ts';
-import { InterruptedError } from './usage.ts';
+import { CLOSED_PIPE_EXIT_CODE, FAILURE_EXIT_CODE, InterruptedError } from './usage.ts';
 
 const DEFAULT_COLUMNS = 80;
 
@@ -84,12 +84,13 @@ function listen(names: readonly NodeJS.Signals[], callback: (name: NodeJS.Signal
   };
 }
 
-/** Exits quietly if the reader of standard output has closed the pipe, as in `skep service ls | head -1`. */
-function exitWithoutOutput(error: NodeJS.ErrnoException): void {
-  process.exit(error.code === 'EPIPE' ? 0 : 1);
-}
-
-export function processTerminal(): Terminal {
+/** `onlyShows` reports whether the command has done all if its reader leaves, as in `skep service ls | head -1`. */
+export function processTerminal(onlyShows = () => true): Terminal {
+  const exitWithoutOutput = (error: NodeJS.ErrnoException): void => {
+    if (error.code === 'EPIPE') process.exit(onlyShows() ? 0 : CLOSED_PIPE_EXIT_CODE);
+    errors.write(`Error: cannot write the output: ${error.message}\n`);
+    process.exit(FAILURE_EXIT_CODE);
+  };
   const output = startTextOutput(1, () => process.stdout.on('error', exitWithoutOutput));
   const errors = startTextOutput(2, () => process.stderr);
   return {

@@ -6,6 +6,8 @@ export const USAGE_EXIT_CODE = 2;
 export const FAILURE_EXIT_CODE = 1;
 /** 128 + SIGINT, as in shells. */
 export const INTERRUPTED_EXIT_CODE = 130;
+/** What a shell reports for a program that SIGPIPE has ended. */
+export const CLOSED_PIPE_EXIT_CODE = 141;
 
 export { UsageError };
 
