@@ -140,6 +140,9 @@ export interface ErrorFields {
   readonly help: string;
 }
 
+/** Node.js adds this to errors of TLS, but users of Skep do not start Node.js. */
+const ADVICE_OF_NODE = /; if the root CA is installed locally, try running Node\.js with --use-system-ca/g;
+
 export function errorFieldsOf(thrown: unknown): ErrorFields {
   const parts: string[] = [];
   let help = '';
@@ -151,7 +154,8 @@ export function errorFieldsOf(thrown: unknown): ErrorFields {
     if (current instanceof SkepError && help === '') help = current.help;
     current = current.cause;
   }
-  const message = (parts.length === 0 ? String(thrown) : parts.join(': ')).replace(/\s*\n\s*/g, ' ');
+  const text = parts.length === 0 ? String(thrown) : parts.join(': ');
+  const message = text.replace(/\s*\n\s*/g, ' ').replace(ADVICE_OF_NODE, '');
   return { code: thrown instanceof SkepError ? thrown.code : 'INTERNAL', message, help };
 }
 

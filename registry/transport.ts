@@ -2,12 +2,13 @@ import { lookup, TIMEOUT } from 'node:dns';
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { isIP, type LookupFunction } from 'node:net';
 import { join } from 'node:path';
-import { createSecureContext, rootCertificates, type SecureContext } from 'node:tls';
+import { createSecureContext, getCACertificates, rootCertificates, type SecureContext } from 'node:tls';
 import type { Dispatcher } from 'undici';
 import { SkepError } from '../lib/errors.ts';
 import { decodeUserText } from '../lib/text/user-text.ts';
 import { throwIfCancelled } from './cancellation.ts';
-import { isLoopback, type Trust } from './core/endpoints.ts';
+import type { Trust } from './core/endpoints.ts';
+import { proxyOptionsFor } from './proxy.ts';
 import type { RegistrySettings } from './registry-client.ts';
 
 /** The maximum number of hosts with open connections. The least recently used host is disconnected first. */
@@ -104,11 +105,18 @@ async function makeDispatcher(
     connect: { timeout: CONNECT_TIMEOUT_MS, lookup: lookupWithTimeout, ...secure },
   };
   const { Agent, EnvHttpProxyAgent } = await loadClient();
-  // Bypass the proxy for loopback addresses, which would refer to the proxy's own machine.
-  if (isLoopback(url.host)) return new Agent(options);
-  // `*.example.com` also covers the domain itself, which undici only does for `.example.com`.
-  const noProxy = (process.env.no_proxy ?? process.env.NO_PROXY ?? '').replaceAll('*.', '.');
-  return new EnvHttpProxyAgent({ ...options, noProxy, requestTls: secure, proxyTunnel: false });
+  const proxy = proxyOptionsFor(url, process.env);
+  if (proxy === undefined) return new Agent(options);
+  const proxyTls = proxy.httpProxy.startsWith('https:')
+    ? { ...proxy.proxyTls, ca: await proxyAuthorities() }
+    : {};
+  return new EnvHttpProxyAgent({ ...options, ...proxy, proxyTls, requestTls: secure });
+}
+
+/** Returns the roots of the machine and those of Node.js, which include NODE_EXTRA_CA_CERTS. */
+async function proxyAuthorities(): Promise<string[]> {
+  const bundle = await firstBundle(bundlePaths());
+  return [...(bundle === null ? [] : [bundle]), ...getCACertificates()];
 }
 
 /** undici is loaded on the first request, because it needs 20 MB of memory and most nodes rarely use registries. */

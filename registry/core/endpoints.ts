@@ -66,11 +66,15 @@ function matchesHost(entry: string, { name, port, address, address6 }: Host): bo
   return pattern.name === name && (pattern.port === '' || pattern.port === port);
 }
 
+/** Reports whether one of the names, addresses or ranges matches a host. */
+export function isListed(hostAndPort: string, entries: readonly string[]): boolean {
+  const host = readHost(hostAndPort);
+  return entries.some((entry) => matchesHost(entry, host));
+}
+
 /** Reports whether a host may be contacted without verified TLS. */
 export function isInsecure(hostAndPort: string, settings: RegistrySettings): boolean {
-  if (isLoopback(hostAndPort)) return true;
-  const host = readHost(hostAndPort);
-  return settings.insecure.some((entry) => matchesHost(entry, host));
+  return isLoopback(hostAndPort) || isListed(hostAndPort, settings.insecure);
 }
 
 function directEndpoints(host: string, settings: RegistrySettings): readonly Endpoint[] {

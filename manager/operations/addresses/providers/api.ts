@@ -1,7 +1,7 @@
 import { Agent, EnvHttpProxyAgent, request as send } from 'undici';
 import { failedPrecondition, invalidArgument } from '../../../../lib/errors.ts';
 import { asList, type JsonRecord, parseRecord } from '../../../../lib/text/json-fields.ts';
-import { isLoopback } from '../../../../registry/core/endpoints.ts';
+import { proxyOptionsFor } from '../../../../registry/proxy.ts';
 import type { ProviderAnswer, ProviderRequest } from '../run-provider.ts';
 
 const CALL_TIMEOUT_MS = 15_000;
@@ -82,9 +82,8 @@ function readSettings(api: ApiDescription<unknown>, { provider, options, credent
 
 export function openApi<Envelope>(api: ApiDescription<Envelope>, request: ProviderRequest): Api {
   const { endpoint, token } = readSettings(api, request);
-  const dispatcher = isLoopback(new URL(endpoint).host)
-    ? new Agent()
-    : new EnvHttpProxyAgent({ proxyTunnel: false });
+  const proxy = proxyOptionsFor(new URL(endpoint), process.env);
+  const dispatcher = proxy === undefined ? new Agent() : new EnvHttpProxyAgent(proxy);
 
   async function exchange(
     method: Method,
