@@ -117,6 +117,9 @@ function requireUsableKey(key: KeyObject): void {
     throw refuse(`the RSA key has only ${bits} bits`, `${MIN_RSA_BITS} is the minimum`);
 }
 
+/** In DER, the identifier of an EC key, and the start of a sequence where a name should be (RFC 5480, 2.1.1). */
+const EXPLICIT_CURVE = Buffer.from('06072a8648ce3d020130', 'hex');
+
 /** The signature of a self-signed certificate does not count. */
 function hasWeakHash(certificate: X509Certificate): boolean {
   return /md[245]|sha1/i.test(certificate.signatureAlgorithm ?? '') && !isSignedBy(certificate, certificate);
@@ -137,6 +140,12 @@ function requireStrongChain(chain: readonly X509Certificate[]): void {
       throw refuse(
         `${name} is signed with a weak hash, such as SHA-1 or MD5, which HAProxy and browsers refuse`,
         `${remedy} SHA-256 or better`,
+      );
+    }
+    if (certificate.publicKey.export({ type: 'spki', format: 'der' }).includes(EXPLICIT_CURVE)) {
+      throw refuse(
+        `${name} spells out its curve instead of naming it, which browsers refuse`,
+        `${remedy} a named curve`,
       );
     }
     try {

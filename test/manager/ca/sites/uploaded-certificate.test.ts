@@ -151,6 +151,11 @@ describe('a certificate of a user', () => {
       [create('a', 'P-256', 'sha1', 'top'), /the certificate a is signed with a weak hash, such as SHA-1/],
       [create('b', 'P-256', 'md5', 'top'), /the certificate b is signed with a weak hash/],
       [create('c', 'P-192', 'sha256', 'top'), /do not support the curve prime192v1/],
+      [
+        create('h', 'P-256 -pkeyopt ec_param_enc:explicit', 'sha256', 'top'),
+        /certificate h spells out its curve/,
+      ],
+      [below('i', 'P-256 -pkeyopt ec_param_enc:explicit', 'sha256'), /intermediate certificate i spells out/],
       [below('d', 'P-256', 'sha1'), /intermediate certificate d is signed with a weak hash/],
       [below('e', 'rsa:1024', 'sha256'), /intermediate certificate e has a weak key \(1024 bits\)/],
     ];
