@@ -91,7 +91,7 @@ function recordProofs(pass: Pass, view: StoreView, services: readonly Service[])
 /** Stores the owners of new volumes and images, and of those of earlier releases. Removes them with their objects. */
 export const decideOwners: Decide = (view, { nowMs }, focus) => {
   const pass = createPass();
-  // A restore brings its own records, after the data.
+  // A restore brings its own records.
   if (!managersHave(view, 'owners') || isRestoring(view)) return toDecision(pass);
   const isWide = focus === undefined || focus.isWide;
   const services = [...(isWide ? view.services.keys() : focus.services)].flatMap(

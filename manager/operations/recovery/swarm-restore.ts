@@ -142,7 +142,7 @@ function storeSettings(view: StoreView, restore: SwarmRestore, plan: Plan): read
   return restoringChanges(view, [next, ...nodes], new Set());
 }
 
-async function storeObjects({ store }: StorageContext, id: string, { groups }: Plan): Promise<void> {
+async function storeObjects({ store }: StorageContext, id: string, groups: Plan['groups']): Promise<void> {
   const serviceIds = new Set(groups.flatMap(([first]) => (first?.kind === 'service' ? [first.id] : [])));
   for (const batch of batchesOf(groups)) {
     await store.update((view) => {
@@ -150,6 +150,17 @@ async function storeObjects({ store }: StorageContext, id: string, { groups }: P
       const missing = batch.filter(([first]) => first !== undefined && isMissing(view, first));
       return restoringChanges(view, missing.flat(), serviceIds);
     });
+  }
+}
+
+async function storing(context: StorageContext, write: () => Promise<void>): Promise<void> {
+  try {
+    await write();
+  } catch (cause) {
+    if (!hasCode(cause, 'UNAVAILABLE')) throw cause;
+    // The runner continues with what was stored, once the store takes writes again.
+    await storeResult(context, () => []);
+    throw new SkepError('NOT_LEADER', 'this manager could not store changes for a while', { cause });
   }
 }
 
@@ -164,23 +175,20 @@ async function runSteps(context: RestoreContext, restore: SwarmRestore): Promise
     planRestore({ view, restore, ...backup }, { nowMs: clock.nowMs(), newId });
   let plan = planFor(store.view());
   const missing = [...plan.images, ...plan.volumes].filter((placed) => !hasArrived(store.view(), placed));
+  const owners = plan.groups.filter(([first]) => first?.kind === 'owner');
+  await storing(context, () => storeObjects(context, id, owners));
   await forEachByNode(context, missing, (placed, inner) => bring(inner, storage, placed));
   report(step('restoring the services'));
-  try {
+  await storing(context, async () => {
     await store.update((view) => {
       changeRestore(view, id, {});
       // The swarm may have changed during the copies.
       plan = planFor(view);
       return storeSettings(view, restore, plan);
     });
-    await storeObjects(context, id, plan);
+    await storeObjects(context, id, plan.groups);
     if (choices.takesOver) await takeOver(store, clock);
-  } catch (cause) {
-    if (!hasCode(cause, 'UNAVAILABLE')) throw cause;
-    // The runner continues with what was stored, once the store takes writes again.
-    await storeResult(context, () => []);
-    throw new SkepError('NOT_LEADER', 'this manager could not store changes for a while', { cause });
-  }
+  });
 }
 
 async function runRestore(context: RestoreContext, restore: SwarmRestore): Promise<void> {

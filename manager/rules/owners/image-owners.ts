@@ -5,6 +5,7 @@ import type { NodeDescription, Owner, Service } from '../../../lib/domain/object
 import { isDigest, parseReferenceOrNull, repositoryOf } from '../../../lib/images/image-reference.ts';
 import { containersOf, imagesOf } from '../../../lib/services/sidecars.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
+import type { ObjectTables } from '../../store/core/indexes.ts';
 import type { StoreView } from '../../store/store.ts';
 import {
   IMAGE_SEPARATORS,
@@ -25,7 +26,7 @@ export function repositoryOfImage(image: string): string | undefined {
 const repositoriesOfNodes = new WeakMap<NodeDescription, readonly string[]>();
 
 /** Returns the names, without tags, that users have given to the images of the nodes. */
-export function localRepositories({ nodes }: StoreView): ReadonlySet<string> {
+export function localRepositories({ nodes }: ObjectTables): ReadonlySet<string> {
   const all = new Set<string>();
   for (const { description } of nodes.values()) {
     if (description === undefined) continue;
@@ -47,7 +48,7 @@ export function runsLocalImage({ spec }: Service, repository: string): boolean {
   );
 }
 
-function hasDeployer({ cluster, repositories }: StoreView, stack: string): boolean {
+function hasDeployer({ cluster, repositories }: ObjectTables, stack: string): boolean {
   const holders = accessOf(cluster).grants.map(({ right }) => ({
     kind: 'user',
     name: '',
@@ -63,7 +64,7 @@ function hasDeployer({ cluster, repositories }: StoreView, stack: string): boole
  * Returns the owner of an image that no deployer has announced. An operator chooses it by the name. An image that
  * services already run is one of an earlier release, which kept it from all others.
  */
-export function firstOwnerOfImage(view: StoreView, repository: string): Ownership {
+export function firstOwnerOfImage(view: ObjectTables, repository: string): Ownership {
   const users = [...view.services.values()]
     .filter((service) => runsLocalImage(service, repository))
     .map((service) => placeOfService(view, service).stack);

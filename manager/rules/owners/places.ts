@@ -19,7 +19,11 @@ export function isSameStack(left: string | undefined, right: string | undefined)
 }
 
 /** Returns the lowercase names of the stacks that exist, or that a grant names. */
-export function knownStacks({ cluster, stacks, services }: StoreView): ReadonlySet<string> {
+export function knownStacks({
+  cluster,
+  stacks,
+  services,
+}: Pick<StoreView, 'cluster' | 'stacks' | 'services'>): ReadonlySet<string> {
   const names = new Set<string>();
   const add = (name: string | undefined) => name !== undefined && names.add(name.toLowerCase());
   for (const { name } of stacks.values()) add(name);

@@ -7,7 +7,6 @@ import type {
   Change,
   Cluster,
   Node,
-  Owner,
   Rehearsal,
   Repository,
   Service,
@@ -25,8 +24,6 @@ import { stackOf } from '../../../../lib/text/labels.ts';
 import type { Omission, RestorePlan } from '../../../../proto/backup-messages.ts';
 import { transactionCodec } from '../../../../proto/messages.ts';
 import { checkedChanges } from '../../../rules/check/check-write.ts';
-import { isSameStack } from '../../../rules/owners/places.ts';
-import { EXPECTED_FOR_MS } from '../../../rules/owners/records.ts';
 import { constraintWarnings } from '../../../rules/services/service-checks.ts';
 import { isSuspended, recoveryOf, withRecovery } from '../../../rules/swarm/recovery.ts';
 import { setBackupKeyRule } from '../../../rules/volumes/backup-access.ts';
@@ -36,7 +33,6 @@ import { withSavedPaths } from '../../../rules/web/closed-path-rules.ts';
 import { labelWarnings } from '../../../rules/web/route-warnings.ts';
 import { proxyFactsOf, routesOf } from '../../../rules/web/web-routes.ts';
 import { findObject } from '../../../store/core/indexes.ts';
-import { managersHave } from '../../../store/core/manager-formats.ts';
 import { MAX_CHANGES_PER_ENTRY, MAX_ENTRY_BYTES } from '../../../store/core/pending-entry.ts';
 import { type DecisionContext, requireCluster, type StoreView } from '../../../store/store.ts';
 import { nameOfImage, serviceOmissions, servicesOfUsers, unusedVolumes } from './coverage.ts';
@@ -44,6 +40,7 @@ import { oldNodesOf, withLabelsOf } from './node-map.ts';
 import { describeSuspended, requireNoOtherRehearsal, withRehearsal } from './rehearsal.ts';
 import { lostRecord, newNodeOf, planData, type RestoredData, type Restoring } from './restored-data.ts';
 import { withSavedLimits } from './restored-limits.ts';
+import { ownersToRestore, replacesAssumption } from './restored-owners.ts';
 import { planServices } from './restored-services.ts';
 import {
   requireProtection,
@@ -135,14 +132,6 @@ function backupsToRestore({ view, saved, restore }: Restoring, { mounted, volume
       ({ spec }): Omission => ({ what: `the backups of volume ${spec.volume} to ${spec.to}`, reason }),
     ),
   };
-}
-
-/** The owners of what is not restored end by themselves. */
-function ownersToRestore({ view, saved, restore }: Restoring, nowMs: number): readonly Owner[] {
-  const { stack } = restore.choices;
-  return (managersHave(view, 'owners') ? [...saved.owners.values()] : [])
-    .filter((owner) => owner.copyOf === undefined && (stack === '' || isSameStack(owner.stack, stack)))
-    .map((owner) => ({ ...owner, expectedUntilMs: nowMs + EXPECTED_FOR_MS }));
 }
 
 function certificatesToRestore(
@@ -377,9 +366,10 @@ function shownData({ nodes, volumes, images, services }: RestoredData) {
   };
 }
 
-/** Reports whether the swarm still lacks a restored object. The record of a lost volume gives way to one with data. */
+/** Reports whether the swarm still lacks a restored object. An assumed owner and a lost volume give way to it. */
 export function isMissing(view: StoreView, object: StoreObject): boolean {
   const stored = findObject(view, object.kind, object.id);
+  if (stored?.kind === 'owner' && object.kind === 'owner') return replacesAssumption(object, stored);
   if (stored?.kind !== 'volume') return stored === undefined;
   return stored.nodeId === '' || whyLost(view, stored) !== undefined;
 }
