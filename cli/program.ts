@@ -137,8 +137,8 @@ export async function runCommandLine(
 
 /** The commands that change nothing, and whose exit code says nothing beyond their output. */
 const SHOWING_COMMANDS =
-  `audit df events explain get history images info inspect logs ls nodes port ps runs search
-  services silences snapshots stats tasks top version whoami`.split(/\s+/);
+  `audit config df events explain get history images info inspect logs ls nodes port ps runs search
+  services silences snapshots stats status tasks top version whoami`.split(/\s+/);
 
 /** Runs the command line of this process. Called by start.ts. */
 export async function main(): Promise<void> {

@@ -84,7 +84,7 @@ export function firstOwnerOfImage(view: ObjectTables, repository: string): Owner
 }
 
 /** Returns undefined if no user has given an image this name. Also answers before the leader has stored the owner. */
-export function ownerOfImage(view: StoreView, repository: string): Ownership | undefined {
+export function ownerOfImage(view: ObjectTables, repository: string): Ownership | undefined {
   const recorded = recordedOwner(view, 'image', repository);
   return (
     recorded ?? (localRepositories(view).has(repository) ? firstOwnerOfImage(view, repository) : undefined)

@@ -40,7 +40,7 @@ import { oldNodesOf, withLabelsOf } from './node-map.ts';
 import { describeSuspended, requireNoOtherRehearsal, withRehearsal } from './rehearsal.ts';
 import { lostRecord, newNodeOf, planData, type RestoredData, type Restoring } from './restored-data.ts';
 import { withSavedLimits } from './restored-limits.ts';
-import { ownersToRestore, replacesAssumption } from './restored-owners.ts';
+import { isSameOwner, ownersToRestore } from './restored-owners.ts';
 import { planServices } from './restored-services.ts';
 import {
   requireProtection,
@@ -262,6 +262,10 @@ function keyWarnings({ view, restore }: Restoring, next: Cluster): readonly stri
     : ["this swarm gets the old swarm's key for backups, which those of the stack's volumes need"];
 }
 
+function namesOf({ volumes, images }: RestoredData) {
+  return { volumes: volumes.map(({ part }) => part.name), images: images.flatMap(({ names }) => names) };
+}
+
 function suspended(repository: Repository): Repository {
   return { ...repository, spec: { ...repository.spec, suspended: true } };
 }
@@ -309,7 +313,7 @@ export function planRestore(restoring: Restoring, context: DecisionContext): Pla
     ...data.records,
     ...unmounted,
     ...stacks,
-    ...ownersToRestore(restoring, context.nowMs),
+    ...ownersToRestore(restoring, namesOf(data), context.nowMs),
     ...certificates,
     ...backups,
     ...repositories.map(suspended),
@@ -366,10 +370,11 @@ function shownData({ nodes, volumes, images, services }: RestoredData) {
   };
 }
 
-/** Reports whether the swarm still lacks a restored object. An assumed owner and a lost volume give way to it. */
+/** Reports whether the swarm still lacks a restored object. Another owner and a lost volume give way to it. */
 export function isMissing(view: StoreView, object: StoreObject): boolean {
   const stored = findObject(view, object.kind, object.id);
-  if (stored?.kind === 'owner' && object.kind === 'owner') return replacesAssumption(object, stored);
+  if (stored?.kind === 'owner' && object.kind === 'owner')
+    return !isSameOwner(object, stored) || stored.isUnclaimed !== object.isUnclaimed;
   if (stored?.kind !== 'volume') return stored === undefined;
   return stored.nodeId === '' || whyLost(view, stored) !== undefined;
 }
