@@ -26,7 +26,8 @@ const WITHOUT_LIBRARY = `set -e; mkdir -p /srv/debian/library/DEBIAN; cd /srv/de
   dpkg-query --status libatomic1 | grep -v ^Status: > library/DEBIAN/control
   tar -c /usr/lib/*/libatomic.so.1* | tar -x -C library; dpkg-deb --build library; apt-ftparchive packages . > Packages
   echo 'deb [trusted=yes] file:/srv/debian ./' > /etc/apt/sources.list
-  dpkg --purge --force-depends libatomic1; rm -rf /etc/apt/sources.list.d/* /var/lib/apt/lists/*`;
+  sed -i -E '/^Depends:/s/libatomic1( [(][^)]*[)]|$)/libc6/; /^Depends:/s/libatomic1,/libc6,/' /var/lib/dpkg/status
+  dpkg --purge libatomic1; rm -rf /etc/apt/sources.list.d/* /var/lib/apt/lists/*`;
 const CONTAINERS = 'pgrep --exact httpd';
 const SECOND_FORMAT = 6;
 const FOURTH_FORMAT = 8;
