@@ -34,6 +34,14 @@ function oldBytes(): number {
   return spaces.reduce((sum, { space_used_size: bytes }) => sum + bytes, 0);
 }
 
+function collectOldGarbage(isFirst: boolean): void {
+  // This also drops the code that only the start needed. Later, it would drop code that is soon compiled again.
+  if (isFirst) return globalThis.gc?.({ type: 'major', flavor: 'last-resort' });
+  // The first collection only finds the pages that are nearly empty. The second one moves their objects.
+  globalThis.gc?.();
+  globalThis.gc?.();
+}
+
 /**
  * Frees the garbage of the start and of busy periods, which an idle program would keep for hours, and gives the memory
  * back to the system. Only for the main thread, because all threads share the heap of the C library.
@@ -56,9 +64,7 @@ export function releaseOldMemory(log: Log): void {
     const usedBytes = oldBytes();
     collectedBytes = Math.min(collectedBytes, usedBytes);
     if (usedBytes > collectedBytes + GROWTH_BYTES && usedBytes < MAX_HEAP_BYTES) {
-      // The first collection only finds the pages that are nearly empty. The second one moves their objects.
-      globalThis.gc?.();
-      globalThis.gc?.();
+      collectOldGarbage(collectedBytes === 0);
       collectedBytes = oldBytes();
     }
     trimHeap();
