@@ -35,8 +35,11 @@ function oldBytes(): number {
 }
 
 function collectOldGarbage(isFirst: boolean): void {
-  // This also drops the code that only the start needed. Later, it would drop code that is soon compiled again.
-  if (isFirst) return globalThis.gc?.({ type: 'major', flavor: 'last-resort' });
+  if (isFirst) {
+    // This also drops the code that only the start needed. Later, it would drop code that is soon compiled again.
+    globalThis.gc?.({ type: 'major', flavor: 'last-resort' });
+    return;
+  }
   // The first collection only finds the pages that are nearly empty. The second one moves their objects.
   globalThis.gc?.();
   globalThis.gc?.();

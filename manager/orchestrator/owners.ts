@@ -38,12 +38,12 @@ function followExistence(pass: Pass, view: StoreView, names: Names, nowMs: numbe
 
 function recordNew(pass: Pass, view: StoreView, names: Names, nowMs: number): void {
   const servicesOf = createMountLookup(view);
-  for (const of of ['volume', 'image'] as const) {
-    for (const name of names[of]) {
-      if (isFull(pass) || recordedOwner(view, of, name) !== undefined) continue;
+  for (const kind of ['volume', 'image'] as const) {
+    for (const name of names[kind]) {
+      if (isFull(pass) || recordedOwner(view, kind, name) !== undefined) continue;
       const first =
-        of === 'volume' ? firstOwnerOfVolume(view, name, servicesOf) : firstOwnerOfImage(view, name);
-      if (first !== undefined) put(pass, newOwner(of, name, first, nowMs));
+        kind === 'volume' ? firstOwnerOfVolume(view, name, servicesOf) : firstOwnerOfImage(view, name);
+      if (first !== undefined) put(pass, newOwner(kind, name, first, nowMs));
     }
   }
 }

@@ -43,7 +43,6 @@ import {
 } from './coverage.ts';
 import { momentWarnings, servicesOfSeveralMoments } from './moments.ts';
 import { mapNodes, type NodeMap } from './node-map.ts';
-import { keepsOwner } from './restored-owners.ts';
 import { type PlacedVolume, placeSources } from './restored-sources.ts';
 
 /** A backup, and the swarm that it is restored into. */
@@ -57,7 +56,7 @@ export interface Restoring {
 export interface PlacedImage {
   readonly part: SavedImage;
   readonly nodeId: string;
-  /** Those that no other image or owner has in the swarm. */
+  /** Those that no other image has in the swarm. */
   readonly names: readonly string[];
 }
 
@@ -399,20 +398,15 @@ function requireNoSharedWrites({ view, saved, restore }: Restoring, services: re
   );
 }
 
-function placeImages(restoring: Restoring, nodes: NodeMap, services: readonly Service[]) {
-  const { view, saved, contents } = restoring;
+function placeImages({ view, saved, contents }: Restoring, nodes: NodeMap, services: readonly Service[]) {
   const wanted = new Map(imageParts(saved, services).map(({ id, names }) => [id, names]));
   const present = [...view.nodes.values()].flatMap(({ description }) => description?.images ?? []);
   return contents.images.flatMap((part): readonly PlacedImage[] => {
     const node = newNodeOf(nodes, part.nodeIds[0] ?? '');
     const names = wanted.get(part.id);
     if (node === undefined || names === undefined) return [];
-    const isFree = (name: string) => {
-      const holders = present.filter(({ references }) => references.includes(name));
-      return holders.length === 0
-        ? keepsOwner(restoring, name)
-        : holders.every(({ imageId }) => imageId === part.id);
-    };
+    const isFree = (name: string) =>
+      present.every(({ imageId, references }) => imageId === part.id || !references.includes(name));
     return [{ part: { ...part, names }, nodeId: node.id, names: names.filter(isFree) }];
   });
 }
