@@ -48,6 +48,11 @@ export function runsLocalImage({ spec }: Service, repository: string): boolean {
   );
 }
 
+/** Reports whether anybody may have limited rights. */
+export function hasDeployers({ cluster, repositories }: ObjectTables): boolean {
+  return accessOf(cluster).grants.length + repositories.size > 0;
+}
+
 function hasDeployer({ cluster, repositories }: ObjectTables, stack: string): boolean {
   const holders = accessOf(cluster).grants.map(({ right }) => ({
     kind: 'user',
@@ -128,8 +133,9 @@ export function foreignOwnerOf(
   const repository = repositoryOfImage(image);
   if (repository === undefined || repository.includes('/') || isShared(view, stack, 'image', repository))
     return undefined;
-  const hasDeployers = accessOf(view.cluster).grants.length + view.repositories.size > 0;
-  const owner = hasDeployers ? ownerOfImage(view, repository) : recordedOwner(view, 'image', repository);
+  const owner = hasDeployers(view)
+    ? ownerOfImage(view, repository)
+    : recordedOwner(view, 'image', repository);
   if (owner?.maker === undefined || isSameStack(owner.stack, stack)) return undefined;
   const mayBeOwn =
     owner.isUnclaimed === true && stack !== undefined && isNamedAfter(stack, repository, IMAGE_SEPARATORS);

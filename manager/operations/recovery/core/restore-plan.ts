@@ -40,7 +40,7 @@ import { oldNodesOf, withLabelsOf } from './node-map.ts';
 import { describeSuspended, requireNoOtherRehearsal, withRehearsal } from './rehearsal.ts';
 import { lostRecord, newNodeOf, planData, type RestoredData, type Restoring } from './restored-data.ts';
 import { withSavedLimits } from './restored-limits.ts';
-import { isSameOwner, ownersToRestore } from './restored-owners.ts';
+import { isSameOwner, planOwners } from './restored-owners.ts';
 import { planServices } from './restored-services.ts';
 import {
   requireProtection,
@@ -262,10 +262,6 @@ function keyWarnings({ view, restore }: Restoring, next: Cluster): readonly stri
     : ["this swarm gets the old swarm's key for backups, which those of the stack's volumes need"];
 }
 
-function namesOf({ volumes, images }: RestoredData) {
-  return { volumes: volumes.map(({ part }) => part.name), images: images.flatMap(({ names }) => names) };
-}
-
 function suspended(repository: Repository): Repository {
   return { ...repository, spec: { ...repository.spec, suspended: true } };
 }
@@ -277,6 +273,7 @@ export function planRestore(restoring: Restoring, context: DecisionContext): Pla
   requireRoom(restoring);
   const data = withLabels(restoring, planData(restoring));
   const { backups, repositories, stacks, unmounted, certificates, omissions } = planOthers(restoring, data);
+  const ownership = planOwners(restoring, data, context.nowMs);
   const secretNames = [...backups, ...repositories].map(({ spec }) => spec.secret);
   const planned = planServices(restoring, data, secretNames, context);
   const services = planned.services.map(({ service }) => service);
@@ -313,7 +310,7 @@ export function planRestore(restoring: Restoring, context: DecisionContext): Pla
     ...data.records,
     ...unmounted,
     ...stacks,
-    ...ownersToRestore(restoring, namesOf(data), context.nowMs),
+    ...ownership.owners,
     ...certificates,
     ...backups,
     ...repositories.map(suspended),
@@ -345,6 +342,7 @@ export function planRestore(restoring: Restoring, context: DecisionContext): Pla
       warnings: [
         ...keyWarnings(restoring, settings.cluster),
         ...data.warnings,
+        ...ownership.warnings,
         ...planned.warnings,
         ...labelWarnings(view, proxyFactsOf(view, puts), routesOf(view)),
         ...placementWarnings(view, data, services),

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it, type TestContext } from 'node:test';
+import { accessOf } from '../../../../lib/access/accounts.ts';
 import type { NodeImage, StoreObject } from '../../../../lib/domain/objects.ts';
 import { SkepError } from '../../../../lib/errors.ts';
 import { STACK_LABEL } from '../../../../lib/text/labels.ts';
@@ -11,10 +12,10 @@ import { startSwarmRestore } from '../../../../manager/operations/recovery/swarm
 import { newOwner, type Ownership, recordedOwner } from '../../../../manager/rules/owners/records.ts';
 import { changeRecovery, recoveryOf } from '../../../../manager/rules/swarm/recovery.ts';
 import { swarmCopiesMethods } from '../../../../proto/services.ts';
-import { counter, NOW_MS, nodeImage, viewOf } from '../../api/cluster-samples.ts';
+import { cluster, counter, NOW_MS, nodeImage, viewOf } from '../../api/cluster-samples.ts';
 import { openLeader } from '../hanging-leader.ts';
 import { MANAGER } from './backed-up-swarm.ts';
-import { app, bound, host, NEW, OLD, plan, restored, restoreWith } from './old-swarm.ts';
+import { app, bound, host, NEW, OLD, ownBackup, plan, restored, restoreWith } from './old-swarm.ts';
 
 const imageId = `sha256:${'1'.repeat(64)}`;
 const IMAGE = nodeImage(imageId, 'private:1');
@@ -26,6 +27,15 @@ const BILL = app('bill_web', [], {
   container: { image: 'private:1', imageId },
   labels: { [STACK_LABEL]: 'bill' },
 });
+const GRANT = {
+  grantee: { kind: 'token', name: 'ci' },
+  right: { role: 'deployer', stack: 'shop' },
+  createdAtMs: 0,
+} as const;
+const WITH_DEPLOYER = [
+  cluster({ id: 'new', access: { ...accessOf(undefined), grants: [GRANT] } }),
+  ...NEW.slice(1),
+];
 const ownedBy = (ownership: Ownership) => newOwner('image', 'private', ownership, NOW_MS);
 
 /** Returns the phase of the restore, and the owner of the image. A node that lacks the image fails to get it. */
@@ -89,7 +99,7 @@ describe('the owner of a restored image', () => {
   it('replaces that of a restore that has ended early, with or without the image', async (test) => {
     for (const images of [[], [IMAGE]]) {
       for (const own of [
-        { stack: 'shop' },
+        { stack: 'shop', maker: 'deployer' },
         { isCommon: true },
         { stack: 'shop', isUnclaimed: true, maker: 'unknown' },
       ] as const) {
@@ -101,28 +111,50 @@ describe('the owner of a restored image', () => {
 });
 
 describe('the restore of one stack', () => {
-  const planned = (saved: Ownership, present: readonly StoreObject[]) => {
-    const old = [...OLD, host('m', [], WITH_IMAGE), BILL, ownedBy(saved)];
-    const result = plan(old, [...NEW, ...present], { stack: 'bill' });
-    const owners = restored(result, 'owner').map(({ stack = 'operators' }) => stack);
-    return { owners, names: result.images.flatMap(({ names }) => names) };
-  };
+  const withImage = (saved: Ownership) => [...OLD, host('m', [], WITH_IMAGE), BILL, ownedBy(saved)];
+  const filesOf = (ownership: Ownership) => newOwner('volume', 'bill_files', ownership, NOW_MS);
+  const withFiles = (saved: Ownership) => [
+    ...[...OLD, host('m', ['bill_files']), bound('bill_files', 'm'), filesOf(saved)],
+    app('bill_db', ['bill_files'], { labels: { [STACK_LABEL]: 'bill' } }),
+  ];
+  const ownersOf = (old: readonly StoreObject[], volumes = {}) =>
+    restored(plan(old, [...NEW, MANAGER], { stack: 'bill', volumes }), 'owner').map(
+      ({ stack = 'operators' }) => stack,
+    );
+  const shop = app('shop_web', [], {
+    container: { image: 'private:2', imageId: OTHER.imageId },
+    labels: { [STACK_LABEL]: 'shop' },
+  });
+  const CONFLICTS: readonly (readonly [old: readonly StoreObject[], present: readonly StoreObject[]])[] = [
+    [withImage({ stack: 'bill' }), [holding([OTHER]), ownedBy({ stack: 'shop' })]],
+    [withImage({ stack: 'bill' }), [holding([IMAGE]), ownedBy({ isCommon: true })]],
+    [withImage({ stack: 'bill' }), [holding([OTHER]), ownedBy({ isCommon: true, isUnclaimed: true }), shop]],
+    [withImage({}), [holding([OTHER]), ownedBy({ stack: 'shop', isUnclaimed: true })]],
+    [withFiles({ stack: 'bill' }), [MANAGER, filesOf({ stack: 'shop' }), ownBackup('bill_files')]],
+  ];
 
-  it('brings the owner of an image that the stack only runs', () => {
-    assert.deepEqual(planned({ stack: 'core' }, [MANAGER]), { owners: ['core'], names: ['private:1'] });
-    assert.deepEqual(planned({}, [MANAGER]), { owners: ['operators'], names: ['private:1'] });
+  it('brings the owners of what the stack only uses, also of a copy or an excluded volume', () => {
+    assert.deepEqual(ownersOf(withImage({ stack: 'core' })), ['core']);
+    assert.deepEqual(ownersOf(withImage({})), ['operators']);
+    assert.deepEqual(ownersOf(withFiles({ stack: 'core', copyOf: 'core_files' })), ['core']);
+    assert.deepEqual(ownersOf(withFiles({}), { bill_files: 'exclude' }), ['operators']);
   });
 
-  it('gives an image no name that belongs to another stack, and takes none from a service', () => {
-    const shop = app('shop_web', [], {
-      container: { image: 'private:2', imageId: OTHER.imageId },
-      labels: { [STACK_LABEL]: 'shop' },
-    });
-    for (const present of [
-      [ownedBy({ stack: 'shop' })],
-      [ownedBy({ isCommon: true, isUnclaimed: true }), shop],
-    ])
-      assert.deepEqual(planned({ stack: 'bill' }, [holding([OTHER]), ...present]), { owners: [], names: [] });
+  it('is refused if a name has another owner, in a swarm with deployers', () => {
+    for (const [old, present] of CONFLICTS) {
+      assert.throws(() => plan(old, [...WITH_DEPLOYER, ...present], { stack: 'bill' }), {
+        message: /belongs to .* in the backup, but to .* in this swarm/,
+        help: /skep owner set/,
+      });
+    }
+  });
+
+  it('leaves such a name to its owner in a swarm of admins, and says so', () => {
+    for (const [old, present] of CONFLICTS) {
+      const result = plan(old, [...NEW, ...present], { stack: 'bill' });
+      assert.deepEqual(restored(result, 'owner'), []);
+      assert.match(result.shown.warnings.join(), /in this swarm, which stays so/);
+    }
   });
 });
 
