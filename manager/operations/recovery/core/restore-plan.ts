@@ -372,7 +372,11 @@ function shownData({ nodes, volumes, images, services }: RestoredData) {
 export function isMissing(view: StoreView, object: StoreObject): boolean {
   const stored = findObject(view, object.kind, object.id);
   if (stored?.kind === 'owner' && object.kind === 'owner')
-    return !isSameOwner(object, stored) || stored.isUnclaimed !== object.isUnclaimed;
+    return (
+      !isSameOwner(object, stored) ||
+      stored.isUnclaimed !== object.isUnclaimed ||
+      stored.maker !== object.maker
+    );
   if (stored?.kind !== 'volume') return stored === undefined;
   return stored.nodeId === '' || whyLost(view, stored) !== undefined;
 }

@@ -1,6 +1,7 @@
 // Whose the volumes and images of a backup are. Their records are stored before them, so nobody else can have them
 // meanwhile, or after a restore that has ended early.
 
+import { isLimitedRepository } from '../../../../lib/access/repositories.ts';
 import { splitVolume } from '../../../../lib/backups/volume-reference.ts';
 import type { Owner, StoreObject } from '../../../../lib/domain/objects.ts';
 import { failedPrecondition } from '../../../../lib/errors.ts';
@@ -15,6 +16,7 @@ import {
 import { isSameStack } from '../../../rules/owners/places.ts';
 import { EXPECTED_FOR_MS, newOwner, type Ownership, recordedOwner } from '../../../rules/owners/records.ts';
 import { firstOwnerOfVolume, ownerOfVolume, volumeExists } from '../../../rules/owners/volume-owners.ts';
+import { identityOn } from '../../../rules/volumes/volume-places.ts';
 import { createMountLookup } from '../../../rules/volumes/volume-users.ts';
 import { type ObjectTables, tablesOf } from '../../../store/core/indexes.ts';
 import { managersHave } from '../../../store/core/manager-formats.ts';
@@ -25,17 +27,23 @@ export function isSameOwner(left: Ownership, right: Ownership): boolean {
   return left.isCommon === right.isCommon && left.stack?.toLowerCase() === right.stack?.toLowerCase();
 }
 
-function imageIdsOf({ nodes }: ObjectTables, repository: string): readonly string[] {
+/** Returns the IDs of the images, or the identities of the folders, that the nodes have under the name. */
+function contentsOf({ nodes }: ObjectTables, { of, name }: Owner): readonly string[] {
+  if (of === 'volume') return [...nodes.values()].flatMap((node) => identityOn(node, name) ?? []);
   return [...nodes.values()]
     .flatMap(({ description }) => description?.images ?? [])
-    .filter(({ localReferences }) => localReferences.some((name) => repositoryOfImage(name) === repository))
+    .filter(({ localReferences }) => localReferences.some((one) => repositoryOfImage(one) === name))
     .map(({ imageId }) => imageId);
+}
+
+function hasBackups({ backups }: ObjectTables, volume: string): boolean {
+  return [...backups.values()].some(({ spec }) => splitVolume(spec.volume).name === volume);
 }
 
 function mayTakeImage({ view, saved, restore }: Restoring, restored: Owner, own: Ownership): boolean {
   const { stack } = restore.choices;
   if ([...view.services.values()].some((service) => runsLocalImage(service, restored.name))) return false;
-  const [ids = [], savedIds = []] = [view, saved].map((swarm) => imageIdsOf(swarm, restored.name));
+  const [ids = [], savedIds = []] = [view, saved].map((swarm) => contentsOf(swarm, restored));
   const hasOthers = ids.some((id) => !savedIds.includes(id));
   if (stack === '' && !hasOthers) return true;
   if (own.maker === 'deployer') return false;
@@ -49,11 +57,20 @@ function mayTakeImage({ view, saved, restore }: Restoring, restored: Owner, own:
   return own.isCommon === true || restored.stack === undefined || isSameStack(restored.stack, own.stack);
 }
 
-/** A whole backup only goes into a swarm without services. */
-function mayTakeVolume({ view, restore }: Restoring, name: string): boolean {
-  if (restore.choices.stack === '') return true;
-  const hasBackups = [...view.backups.values()].some(({ spec }) => splitVolume(spec.volume).name === name);
-  return !hasBackups && !volumeExists(view, name) && createMountLookup(view)(name).length === 0;
+/** A whole backup only goes into a swarm without services, and its own get a present folder only by `--keep-volumes`. */
+function mayTakeVolume({ view, restore }: Restoring, name: string, isNeeded: boolean): boolean {
+  if (restore.choices.stack === '' && isNeeded) return true;
+  return !hasBackups(view, name) && !volumeExists(view, name) && createMountLookup(view)(name).length === 0;
+}
+
+/** Reports whether this swarm has given away, or would give away, data of the old one that no restored service uses. */
+function exposesUnusedData({ view, saved, restore }: Restoring, restored: Owner): boolean {
+  // The swarm that made the backup has changed the owner on purpose.
+  if (restored.isCommon || view.cluster?.id === saved.cluster?.id) return false;
+  if (restored.of === 'volume' && restore.choices.stack === '' && hasBackups(saved, restored.name))
+    return true;
+  const present = contentsOf(view, restored);
+  return present.length > 0 && contentsOf(saved, restored).some((id) => present.includes(id));
 }
 
 function firstOwnersOfVolumes(
@@ -92,23 +109,45 @@ function flagOf({ stack, isCommon }: Ownership): string {
   return isCommon ? '--everyone' : stack === undefined ? '--operators' : `--stack ${stack}`;
 }
 
-/** Returns a warning that the data goes to another owner. Throws if a deployer could profit from that. */
-function warnOfOtherOwner({ view, saved, restore }: Restoring, restored: Owner, own: Ownership): string {
+/** Returns false once the restore stores objects, because those may be its own repositories. */
+function meetsDeployers({ view, saved, restore }: Restoring): boolean {
+  const { stack } = restore.choices;
+  if (restore.hasSettings) return false;
+  if (hasDeployers(view)) return true;
+  if (stack === '') return hasDeployers(saved);
+  return [...saved.repositories.values()].some(
+    ({ spec }) => spec.name === stack && isLimitedRepository(spec),
+  );
+}
+
+/**
+ * Returns the record for a name with the data of two owners, if it needs a new one, and a warning. Throws if the
+ * operators cannot protect both: a deployer may use all that has the name of something that its services use.
+ */
+function settleConflict(restoring: Restoring, restored: Owner, own: Ownership, isNeeded: boolean) {
   const { of, name } = restored;
   const text = `the ${of} ${name} belongs to ${holderOf(restored)} in the backup, but to ${holderOf(own)} in this swarm`;
-  if (!hasDeployers(view) && !(restore.choices.stack === '' && hasDeployers(saved)))
-    return `${text}, which stays so`;
-  throw failedPrecondition(text, {
-    help: `remove it here, or hand over all that has this name: skep owner set ${of} ${name} ${flagOf(restored)}`,
-  });
+  const command = `skep owner set ${of} ${name} ${flagOf(restored)}`;
+  if ((isNeeded && meetsDeployers(restoring)) || restored.isUnverified || own.isUnverified)
+    throw failedPrecondition(text, {
+      help: `remove it here, or hand over all that has this name: ${command}`,
+    });
+  const maker = own.maker === 'deployer' ? own.maker : (restored.maker ?? own.maker);
+  if (restored.isCommon || (isSameOwner(own, {}) && maker === own.maker))
+    return { records: [], warning: `${text}, which stays so` };
+  return {
+    records: [newOwner(of, name, maker === undefined ? {} : { maker }, restored.createdAtMs)],
+    warning: `${text}; it goes to the operators, who can hand over all that has this name: ${command}`,
+  };
 }
 
 /** Returns the records to store. Those of what is not restored end by themselves. */
 export function planOwners(restoring: Restoring, data: RestoredData, nowMs: number) {
   const { view, saved, restore } = restoring;
   const { stack } = restore.choices;
-  const plan = { owners: [] as Owner[], warnings: [] as string[] };
-  if (!managersHave(view, 'owners')) return plan;
+  const owners: Owner[] = [];
+  const warnings: string[] = [];
+  if (!managersHave(view, 'owners')) return { owners, warnings };
   const needed = {
     volume: new Set([...data.mounted, ...data.volumes.map(({ part }) => part)].map(({ name }) => name)),
     image: new Set(data.images.flatMap(({ part }) => part.names.map(repositoryOfImage))),
@@ -121,10 +160,16 @@ export function planOwners(restoring: Restoring, data: RestoredData, nowMs: numb
     const own = of === 'image' ? ownerOfImage(view, name) : ownerOfVolume(view, name);
     const mayTake =
       own === undefined ||
-      (of === 'image' ? mayTakeImage(restoring, owner, own) : mayTakeVolume(restoring, name));
-    if (mayTake) plan.owners.push({ ...owner, expectedUntilMs: nowMs + EXPECTED_FOR_MS });
-    else if (isNeeded && !isSameOwner(owner, own))
-      plan.warnings.push(warnOfOtherOwner(restoring, owner, own));
+      (of === 'image' ? mayTakeImage(restoring, owner, own) : mayTakeVolume(restoring, name, isNeeded));
+    if (mayTake) owners.push(owner);
+    else if (!isSameOwner(owner, own) && (isNeeded || exposesUnusedData(restoring, owner))) {
+      const { records, warning } = settleConflict(restoring, owner, own, isNeeded);
+      owners.push(...records);
+      warnings.push(warning);
+    }
   }
-  return plan;
+  return {
+    owners: owners.map((owner) => ({ ...owner, expectedUntilMs: nowMs + EXPECTED_FOR_MS })),
+    warnings,
+  };
 }

@@ -5,6 +5,7 @@ import type {
   Backup,
   Cluster,
   Node,
+  Repository,
   RestoreChoices,
   Service,
   ServiceSpec,
@@ -19,6 +20,7 @@ import {
   volumeParts,
 } from '../../../../manager/operations/recovery/core/coverage.ts';
 import { type Plan, planRestore } from '../../../../manager/operations/recovery/core/restore-plan.ts';
+import { newStatus } from '../../../../manager/rules/stacks/repository-rules.ts';
 import { newVolume } from '../../../../manager/rules/volumes/volume-places.ts';
 import { LOG_FORMAT } from '../../../../proto/log-format.ts';
 import {
@@ -197,6 +199,13 @@ export function after(present: readonly StoreObject[], { settings, groups }: Pla
 }
 
 export const META = { version: 1, createdAtMs: NOW_MS, updatedAtMs: NOW_MS };
+
+export function repository(name: string, changes: Partial<Repository['spec']> = {}): Repository {
+  const source = { url: '', branch: '', path: '', intervalMs: 1, secret: '' };
+  const spec = { name, ...source, selfHeal: false, prune: false, suspended: false, ...changes };
+  return { kind: 'repository', id: 'git', ...META, spec, status: newStatus(NOW_MS), syncRequests: 0 };
+}
+
 export const ONE_NEW = [...NEW, host('x')];
 
 export const notes = ({ shown }: Plan) =>

@@ -15,14 +15,26 @@ import { swarmCopiesMethods } from '../../../../proto/services.ts';
 import { cluster, counter, NOW_MS, nodeImage, viewOf } from '../../api/cluster-samples.ts';
 import { openLeader } from '../hanging-leader.ts';
 import { MANAGER } from './backed-up-swarm.ts';
-import { app, bound, host, NEW, OLD, ownBackup, plan, restored, restoreWith } from './old-swarm.ts';
+import {
+  after,
+  app,
+  bound,
+  host,
+  NEW,
+  OLD,
+  ownBackup,
+  plan,
+  repository,
+  restored,
+  restoreWith,
+} from './old-swarm.ts';
 
 const imageId = `sha256:${'1'.repeat(64)}`;
 const IMAGE = nodeImage(imageId, 'private:1');
 const OTHER = nodeImage(`sha256:${'2'.repeat(64)}`, 'private:2');
 const WITH_IMAGE = { description: { images: [IMAGE] } };
-const holding = (images: readonly NodeImage[]) =>
-  host('m', [], { spec: MANAGER.spec, manager: MANAGER.manager ?? assert.fail(), description: { images } });
+const AS_MANAGER = { spec: MANAGER.spec, manager: MANAGER.manager ?? assert.fail() };
+const holding = (images: readonly NodeImage[]) => host('m', [], { ...AS_MANAGER, description: { images } });
 const BILL = app('bill_web', [], {
   container: { image: 'private:1', imageId },
   labels: { [STACK_LABEL]: 'bill' },
@@ -37,6 +49,9 @@ const WITH_DEPLOYER = [
   ...NEW.slice(1),
 ];
 const ownedBy = (ownership: Ownership) => newOwner('image', 'private', ownership, NOW_MS);
+
+const holdersIn = (result: Plan) =>
+  restored(result, 'owner').map(({ stack = 'operators', isCommon }) => (isCommon ? 'everyone' : stack));
 
 /** Returns the phase of the restore, and the owner of the image. A node that lacks the image fails to get it. */
 async function restore(test: TestContext, old: readonly StoreObject[], present: readonly StoreObject[]) {
@@ -82,12 +97,12 @@ describe('the owner of a restored image', () => {
     }
   });
 
-  it('opens no other image with its name', async (test) => {
+  it('gets no other image with its name, and the owner of that does not get this one', async (test) => {
     const cases: readonly (readonly [saved: Ownership, own: Ownership, expected: string])[] = [
-      [{ stack: 'bill' }, { isCommon: true }, 'everyone'],
+      [{ stack: 'bill' }, { isCommon: true }, 'operators'],
       [{ isCommon: true }, { stack: 'other', isUnclaimed: true }, 'other'],
-      [{ stack: 'bill' }, { stack: 'other', isUnclaimed: true }, 'other'],
-      [{}, { stack: 'other', isUnclaimed: true, maker: 'deployer' }, 'other'],
+      [{ stack: 'bill' }, { stack: 'other', isUnclaimed: true }, 'operators'],
+      [{}, { stack: 'other', isUnclaimed: true, maker: 'deployer' }, 'operators'],
     ];
     for (const [saved, own, expected] of cases)
       assert.deepEqual(await restore(test, [ownedBy(saved)], [holding([OTHER, IMAGE]), ownedBy(own)]), [
@@ -118,9 +133,7 @@ describe('the restore of one stack', () => {
     app('bill_db', ['bill_files'], { labels: { [STACK_LABEL]: 'bill' } }),
   ];
   const ownersOf = (old: readonly StoreObject[], volumes = {}) =>
-    restored(plan(old, [...NEW, MANAGER], { stack: 'bill', volumes }), 'owner').map(
-      ({ stack = 'operators' }) => stack,
-    );
+    holdersIn(plan(old, [...NEW, MANAGER], { stack: 'bill', volumes }));
   const shop = app('shop_web', [], {
     container: { image: 'private:2', imageId: OTHER.imageId },
     labels: { [STACK_LABEL]: 'shop' },
@@ -149,12 +162,87 @@ describe('the restore of one stack', () => {
     }
   });
 
-  it('leaves such a name to its owner in a swarm of admins, and says so', () => {
+  it('gives such a name to the operators in a swarm of admins, so that no later deployer gets it', () => {
     for (const [old, present] of CONFLICTS) {
       const result = plan(old, [...NEW, ...present], { stack: 'bill' });
-      assert.deepEqual(restored(result, 'owner'), []);
-      assert.match(result.shown.warnings.join(), /in this swarm, which stays so/);
+      assert.deepEqual(holdersIn(result), ['operators']);
+      assert.match(result.shown.warnings.join(), /in this swarm; it goes to the operators/);
     }
+  });
+
+  it('still keeps an image that a deployer has made from the services of others', () => {
+    const made = { maker: 'deployer' } as const;
+    for (const [saved, own] of [
+      [made, {}],
+      [{}, made],
+    ]) {
+      const present = [...NEW, holding([OTHER]), ownedBy({ stack: 'shop', ...own })];
+      const [owner] = restored(
+        plan(withImage({ stack: 'bill', ...saved }), present, { stack: 'bill' }),
+        'owner',
+      );
+      assert.equal(owner?.maker, 'deployer');
+    }
+  });
+
+  it('is refused if the name of an image only holds for one stack', () => {
+    const present = [
+      ...NEW,
+      holding([OTHER]),
+      ownedBy({ stack: 'shop', maker: 'deployer', isUnverified: true }),
+    ];
+    assert.throws(() => plan(withImage({ stack: 'bill' }), present, { stack: 'bill' }), {
+      help: /owner set/,
+    });
+  });
+
+  const followed = (role: 'admin' | 'deployer') => repository('bill', { role });
+  const ofShop = [...NEW, holding([OTHER]), ownedBy({ stack: 'shop' })];
+
+  it('is refused if it brings a deployer itself', () => {
+    const old = [...withImage({ stack: 'bill' }), followed('deployer')];
+    assert.throws(() => plan(old, ofShop, { stack: 'bill' }), { help: /skep owner set/ });
+  });
+
+  it('is continued by a new leader when it has stored the repository of an admin', () => {
+    const old = [...withImage({ stack: 'bill' }), followed('admin')];
+    const stored = after(ofShop, plan(old, ofShop, { stack: 'bill' }));
+    assert.deepEqual(holdersIn(plan(old, stored, { stack: 'bill', hasSettings: true })), []);
+  });
+});
+
+describe('what a node has kept of the old swarm, and no restored service uses', () => {
+  const web = app('bill_web', [], { labels: { [STACK_LABEL]: 'bill' } });
+  const filesOf = (stack: string) => newOwner('volume', 'files', { stack }, NOW_MS);
+  const old = [...OLD, host('m', ['files'], WITH_IMAGE), web, ownedBy({ stack: 'bill' }), filesOf('bill')];
+  const ofShop = [ownedBy({ stack: 'shop' }), filesOf('shop')];
+  const node = (volume: string, images: readonly NodeImage[]) => {
+    const volumeDetails = { identities: { files: volume }, onStorage: [] };
+    return host('m', ['files'], { ...AS_MANAGER, description: { images, volumeDetails } });
+  };
+  const KEPT = node('files-on-m', [IMAGE, OTHER]);
+
+  it('does not stay with another stack', () => {
+    for (const swarm of [NEW, WITH_DEPLOYER]) {
+      for (const stack of ['', 'bill']) {
+        const result = plan(old, [...swarm, KEPT, ...ofShop], { stack });
+        assert.deepEqual(holdersIn(result), ['operators', 'operators']);
+      }
+    }
+  });
+
+  it('stays with the stack to which an admin of that swarm has handed it since', () => {
+    assert.deepEqual(holdersIn(plan(old, [...OLD, KEPT, ...ofShop], { stack: 'bill' })), []);
+  });
+
+  it('is not mistaken for other data with its name', () => {
+    for (const stack of ['', 'bill'])
+      assert.deepEqual(holdersIn(plan(old, [...NEW, node('new', [OTHER]), ...ofShop], { stack })), []);
+  });
+
+  it('includes the backups of a volume, which the restore brings', () => {
+    const result = plan([...old, ownBackup('files')], [...NEW, node('new', []), filesOf('shop')]);
+    assert.deepEqual(holdersIn(result), ['bill', 'operators']);
   });
 });
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { grantsOf, usersOf } from '../../../../lib/access/accounts.ts';
-import type { Repository, SiteCertificate } from '../../../../lib/domain/objects.ts';
+import type { SiteCertificate } from '../../../../lib/domain/objects.ts';
 import { STACK_LABEL } from '../../../../lib/text/labels.ts';
 import { DAY_MS } from '../../../../lib/text/units.ts';
 import { nextStep } from '../../../../manager/ca/sites/core/certificate-step.ts';
@@ -10,7 +10,6 @@ import { findProblems } from '../../../../manager/operations/alerts/core/problem
 import { takeOverStep } from '../../../../manager/operations/recovery/core/rehearsal.ts';
 import { ownClusterIds } from '../../../../manager/operations/recovery/core/swarm-backup-rules.ts';
 import { decideBackups } from '../../../../manager/orchestrator/volume-backups.ts';
-import { newStatus } from '../../../../manager/rules/stacks/repository-rules.ts';
 import { recoveryOf, requireOwnStorage } from '../../../../manager/rules/swarm/recovery.ts';
 import { planBackup } from '../../../../manager/rules/volumes/backup-rules.ts';
 import { sharePathsIn } from '../../../../platform/remote-storage.ts';
@@ -26,6 +25,7 @@ import {
   oldWith,
   ownBackup,
   plan,
+  repository,
   restored,
   SPEC,
 } from './old-swarm.ts';
@@ -100,25 +100,6 @@ describe('the settings of a restore', () => {
 describe('a rehearsal', () => {
   const nightly = (name: string) =>
     app(name, [], { mode: { kind: 'replicated-job', replicas: 1 }, schedule: { cron: '@daily' } });
-  const repositorySpec = {
-    name: 'shop',
-    url: '',
-    branch: '',
-    path: '',
-    intervalMs: 1,
-    secret: '',
-    selfHeal: false,
-    prune: false,
-    suspended: false,
-  };
-  const repository: Repository = {
-    kind: 'repository',
-    id: 'git',
-    ...META,
-    spec: repositorySpec,
-    status: newStatus(NOW_MS),
-    syncRequests: 0,
-  };
   const channel = {
     id: 'beat',
     name: 'beat',
@@ -136,7 +117,7 @@ describe('a rehearsal', () => {
       alerting: { channels: [channel], silences: [] },
       recovery: { backups, formerClusterIds: [], isHintDismissed: false },
     },
-    ...[...names.map(nightly), repository, { ...ownBackup('db', { schedule: '@daily' }), ...due }],
+    ...[...names.map(nightly), repository('shop'), { ...ownBackup('db', { schedule: '@daily' }), ...due }],
     { ...nightly('off'), runs: { plannedBy: '@daily UTC', suspended: true, items: [] } },
   );
   const planned = plan(old, ONE_NEW);
