@@ -4,7 +4,7 @@
 import { expiredTokenOf } from '../../lib/access/rights.ts';
 import { nodeName } from '../../lib/cluster/nodes.ts';
 import type { Labels } from '../../lib/domain/objects.ts';
-import { describeError, SkepError } from '../../lib/errors.ts';
+import { describeError, hasCode, SkepError } from '../../lib/errors.ts';
 import { newId } from '../../lib/identifiers.ts';
 import type { Seams } from '../../lib/seams.ts';
 import { isRecord } from '../../lib/text/json-fields.ts';
@@ -127,9 +127,12 @@ function observeChange(journal: Journal, entrance: Entrance, passage: Passage, i
       return { ...at, ...outcome, ...described, verb, subject: whole, caller: callerOf(call, entrance) };
     });
   const terminal = { isOpen: false, details: {} };
+  // Leaving is a normal way to end a terminal, or a stream of progress that has given its result.
+  let mayLeave = false;
   const ended: CallWatcher['ended'] = (failure) => {
     if (!journal.open.delete(ended)) return;
-    const outcome = failure === undefined ? ALLOWED : outcomeOf(failure.thrown);
+    const isNormal = failure === undefined || (mayLeave && hasCode(failure.thrown, 'CANCELLED'));
+    const outcome = isNormal ? ALLOWED : outcomeOf(failure.thrown);
     // Comparing specifications takes longer than everything else.
     if (changes.length > 0) return journal.later(() => write(position, verbOf(method), outcome));
     if (!terminal.isOpen) return write(position, verbOf(method), outcome);
@@ -139,12 +142,13 @@ function observeChange(journal: Journal, entrance: Entrance, passage: Passage, i
       start: position.id,
       seconds: String(Math.round((now.timeMs - position.timeMs) / 1_000)),
     };
-    // Leaving is a normal way to end a terminal.
-    write(now, `${verbOf(method)}-end`, outcome.errorCode === 'CANCELLED' ? ALLOWED : outcome, more);
+    write(now, `${verbOf(method)}-end`, outcome, more);
   };
   const isTerminal = isTerminalMethod(method);
   const answered = (response: unknown): void => {
-    if (!isTerminal || !isRecord(response)) return;
+    if (!isRecord(response)) return;
+    mayLeave ||= isTerminal || response.doing === 'done';
+    if (!isTerminal) return;
     if (!terminal.isOpen) write(position, verbOf(method), ALLOWED);
     terminal.isOpen = true;
     if (typeof response.exitCode === 'number') terminal.details = { exitCode: String(response.exitCode) };

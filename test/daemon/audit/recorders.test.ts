@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
+import { Readable } from 'node:stream';
 import { describe, it } from 'node:test';
 import { formatAudit } from '../../../cli/format/audit-list.ts';
 import { describeChanges } from '../../../daemon/audit/core/changes.ts';
@@ -257,6 +258,22 @@ describe('the audit log', () => {
         'remove stack/shop failed ',
         '',
       ],
+    );
+  });
+
+  it('counts a copy as done if its caller leaves after the result, and as failed before', async () => {
+    const { entries, recorders } = setUp();
+    const table = { snapshotVolume: control.snapshotVolume };
+    for (const doing of ['done', 'copying']) {
+      const handlers = handlersOf(table, () => () => Readable.from([{ doing }]));
+      const { snapshotVolume } = recorded(table, guard(table, handlers), recorders.users);
+      const leaving = new AbortController();
+      const call = callBy(ADMINISTRATOR, { signal: leaving.signal });
+      for await (const _ of snapshotVolume({ volume: 'data' } as never, call)) leaving.abort();
+    }
+    assert.deepEqual(
+      entries.map(({ outcome }) => outcome),
+      ['allowed', 'failed'],
     );
   });
 
