@@ -16,6 +16,7 @@ import {
   type FileSize,
   type ForwardState,
   formatMessages,
+  hasUnsentLines,
   NOTHING_SENT,
   parseState,
   RETRIES,
@@ -182,8 +183,12 @@ async function sendUnfinished(
   return rest.length === 0 || end === null ? sent : [...sent, { end, sentAtMs: run.clock.nowMs() }];
 }
 
-/** Sends over one connection. Resolves when everything was sent, and rejects when the connection is lost. */
-async function sendAll(run: ForwarderRun, reader: LineReader, connection: ReceiverConnection): Promise<void> {
+/** Sends over one connection. Returns false if the time to stop has run out, and rejects when the connection is lost. */
+async function sendAll(
+  run: ForwarderRun,
+  reader: LineReader,
+  connection: ReceiverConnection,
+): Promise<boolean> {
   let sent: readonly SentBatch[] = [];
   if (run.state.lostBytes > 0) await reportLoss(run, connection);
   while (!isOverdue(run)) {
@@ -206,9 +211,10 @@ async function sendAll(run: ForwarderRun, reader: LineReader, connection: Receiv
     if (grew) continue;
     // While the container runs, the rest of an unfinished line may still come.
     if (!live) sent = await sendUnfinished(run, reader, connection, sent);
-    if (isLast || (!live && sent.length === 0)) return;
+    if (isLast || (!live && sent.length === 0)) return true;
     await pause(run, PERIOD_MS);
   }
+  return false;
 }
 
 function reportOutage(run: ForwarderRun, thrown: unknown): void {
@@ -221,15 +227,14 @@ function reportOutage(run: ForwarderRun, thrown: unknown): void {
   });
 }
 
-/** Connects to the receiver and sends the log. Returns true when finished, and false if the connection failed. */
+/** Connects to the receiver and sends the log. Returns true if all of it was sent. */
 async function runConnection(run: ForwarderRun, files: readonly LogFile[]): Promise<boolean> {
   let reader: LineReader | null = null;
   try {
     const position = await findStart(run, files);
     run.connection = await connectReceiver(run.source.receiver, run.clock);
     reader = await createLineReader(run.source.path, files, position);
-    await sendAll(run, reader, run.connection);
-    return true;
+    return await sendAll(run, reader, run.connection);
   } catch (thrown) {
     if (run.stopAtMs === null) reportOutage(run, thrown);
     return false;
@@ -255,6 +260,12 @@ async function forward(run: ForwarderRun): Promise<void> {
     if (await runConnection(run, files)) return;
     run.retryMs = nextPauseMs(RETRIES, run.retryMs);
     await pause(run, run.retryMs);
+  }
+  if (run.isComplete && hasUnsentLines(run.state)) {
+    run.log('warn', 'A log was removed before all of it could be forwarded.', {
+      containerId: run.source.containerId,
+      receiver: receiverName(run.source.receiver),
+    });
   }
 }
 

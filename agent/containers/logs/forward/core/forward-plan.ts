@@ -51,6 +51,14 @@ export function confirm(
   return { cursor: sent[count - 1]?.end ?? null, open: sent.slice(count) };
 }
 
+function unsentBytes({ cursor }: ForwardState, { key, size }: FileSize): number {
+  return key === cursor?.file ? Math.max(0, size - cursor.offset) : size;
+}
+
+export function hasUnsentLines(state: ForwardState): boolean {
+  return state.lostBytes > 0 || state.files.some((file) => unsentBytes(state, file) > 0);
+}
+
 /**
  * Updates the state with the existing files, oldest first, and counts the unsent bytes of files that were removed. A
  * file that was created and removed between two checks is not counted, so the count is a lower bound. `isCursorValid`
@@ -64,14 +72,12 @@ export function withExistingFiles(
   const { cursor } = state;
   const stillExists = ({ key }: FileSize): boolean =>
     existing.some((file) => file.key === key) && (key !== cursor?.file || isCursorValid);
-  const unsentBytes = ({ key, size }: FileSize): number =>
-    key === cursor?.file ? Math.max(0, size - cursor.offset) : size;
   const removed = state.files.filter((file) => !stillExists(file));
   const first = isCursorValid ? existing.findIndex(({ key }) => key === cursor?.file) : 0;
   return {
     cursor: isCursorValid ? cursor : null,
     files: existing.slice(Math.max(0, first)),
-    lostBytes: removed.reduce((sum, file) => sum + unsentBytes(file), state.lostBytes),
+    lostBytes: removed.reduce((sum, file) => sum + unsentBytes(state, file), state.lostBytes),
   };
 }
 

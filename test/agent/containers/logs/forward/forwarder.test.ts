@@ -347,7 +347,19 @@ describe('the forwarding of a log', () => {
     rmSync(path);
     await eventually('the lines', () => server.lines.length === 3);
     assert.match(server.lines[2] ?? '', /unfinished/);
+    assert.deepEqual(messages, []);
     await forwarding.close();
+  });
+
+  it('reports the lines that are lost with a log whose receiver is down', async () => {
+    const server = await createLineServer();
+    await server.down();
+    write(createLogWriter(path, 1_000_000, 2), 0, 2);
+    const source = { containerId: 'c', path, receiver: tcp(server.port), tag: 't', isLive: () => false };
+    const forwarding = createLogForwarding({ hostname: 'h1', clock: systemClock, log });
+    await forwarding.finish([{ ...source, endedRuns: 1 }]);
+    await forwarding.close();
+    assert.deepEqual(messages, ['A log was removed before all of it could be forwarded.']);
   });
 });
 
