@@ -46,11 +46,11 @@ function switchValue(name: string, value: string): boolean {
 }
 
 /**
- * Rewrites `--flag=true` to `--flag` and `--flag=false` to `--no-flag` for flags without a value, because Docker
- * accepts these forms and commander does not. Accepts every boolean of {@link parseBoolean}. Stops at `--` or, if
- * `stopsAtOperand` is set, at the first operand.
+ * Rewrites the forms that Docker accepts and commander does not: `-f=value` to `--flag=value`, and for flags without a
+ * value `--flag=true` to `--flag` and `--flag=false` to `--no-flag`. Accepts every boolean of {@link parseBoolean}.
+ * Stops at `--` or, if `stopsAtOperand` is set, at the first operand.
  */
-export function normalizeBooleanFlags(
+export function normalizeFlags(
   options: readonly KnownOption[],
   argv: readonly string[],
   stopsAtOperand: boolean,
@@ -74,7 +74,7 @@ export function normalizeBooleanFlags(
       result.push(switchValue(name, value) ? name : oppositeOf(option.long ?? name));
       continue;
     }
-    result.push(word);
+    result.push(option?.long !== undefined && equals > 0 ? `${option.long}=${value}` : word);
     if (option?.required === true && equals < 0 && index < argv.length) result.push(argv[index++] ?? '');
   }
   return [...result, ...argv.slice(index)];
@@ -148,7 +148,7 @@ export class SkepCommand extends Command {
   override parseOptions(argv: string[]): { operands: string[]; unknown: string[] } {
     const stopsAtOperand = this.operandsEndFlags || this.commands.length > 0;
     this.addOpposites(argv);
-    return super.parseOptions(normalizeBooleanFlags(this.options, argv, stopsAtOperand));
+    return super.parseOptions(normalizeFlags(this.options, argv, stopsAtOperand));
   }
 }
 

@@ -122,9 +122,9 @@ export function parseSince(text: string, nowMs: number, flag = '--since'): numbe
   return timeMs;
 }
 
-/** Parses `--tail`. Returns the number of lines, or -1 for `all`. */
+/** Parses `--tail`. Returns the number of lines, or -1 for `all` and, as in Docker, for negative numbers. */
 export function parseTail(text: string): number {
-  if (text === 'all') return -1;
+  if (text === 'all' || /^-[1-9]\d*$/.test(text)) return -1;
   if (/^\d{1,9}$/.test(text)) return Number(text);
   throw new UsageError(`invalid value "${text}" for --tail`, 'use a number of lines, or all');
 }

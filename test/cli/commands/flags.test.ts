@@ -4,7 +4,7 @@ import * as fc from 'fast-check';
 import { parseSince, parseTail } from '../../../cli/commands/options.ts';
 import { parseScale } from '../../../cli/commands/service/update.ts';
 import { parseLabels, refuseValue } from '../../../cli/flag-values.ts';
-import { normalizeBooleanFlags, UsageError } from '../../../cli/usage.ts';
+import { normalizeFlags, UsageError } from '../../../cli/usage.ts';
 import { normalizeCapability } from '../../../lib/specification/container-fields.ts';
 import { readEnvironment } from '../../../lib/specification/environment.ts';
 import { readCommand } from '../../../lib/specification/field.ts';
@@ -83,7 +83,7 @@ describe('parsers of flags', () => {
     for (const text of ['web', 'web=', 'web=-1', '=3', 'web=many']) {
       assert.throws(() => parseScale(text), UsageError);
     }
-    assert.deepEqual(['all', '0', '20'].map(parseTail), [-1, 0, 20]);
+    assert.deepEqual(['all', '0', '20', '-1', '-5'].map(parseTail), [-1, 0, 20, -1, -1]);
     assert.throws(() => parseTail('some'), UsageError);
     const nowMs = Date.UTC(2026, 7, 1);
     assert.equal(parseSince('10m', nowMs), nowMs - 600_000);
@@ -99,7 +99,7 @@ describe('parsers of flags', () => {
       { long: '--name', required: true, optional: false },
     ];
     const normalize = (words: string, stops: boolean) =>
-      normalizeBooleanFlags(options, words.split(' '), stops).join(' ');
+      normalizeFlags(options, words.split(' '), stops).join(' ');
     assert.equal(
       normalize('--detach=false --name --detach=true image', true),
       '--no-detach --name --detach=true image',
@@ -109,9 +109,17 @@ describe('parsers of flags', () => {
     assert.equal(normalize('--name=true -- --detach=false', false), '--name=true -- --detach=false');
   });
 
+  it('accept an equals sign between a short flag and its value', () => {
+    const options = [{ long: '--env', short: '-e', required: true, optional: false }];
+    assert.deepEqual(normalizeFlags(options, '-e=B=2 -eC=3 -e -e=4 image -e=5'.split(' '), true), [
+      ...['--env=B=2', '-eC=3', '-e', '-e=4'],
+      ...['image', '-e=5'],
+    ]);
+  });
+
   it('accept the same boolean values as Go', () => {
     const options = [{ long: '--detach', required: false, optional: false }];
-    const normalize = (word: string) => normalizeBooleanFlags(options, [word], false);
+    const normalize = (word: string) => normalizeFlags(options, [word], false);
     for (const word of ['1', 't', 'T', 'true', 'TRUE', 'True'])
       assert.deepEqual(normalize(`--detach=${word}`), ['--detach']);
     for (const word of ['0', 'f', 'F', 'false', 'FALSE', 'False'])
