@@ -13,6 +13,12 @@ export const MAX_OUTAGE_MS = 30_000;
 /** Rethrows the error, unless the daemon has been unavailable only briefly and may be restarting. */
 export function ignoreBriefOutage(thrown: unknown, outageMs: number): undefined {
   const code = thrown instanceof SkepError ? thrown.code : undefined;
+  // The manager would say that nothing was changed, which is only true of this one request.
+  if (code === 'NOT_LEADER') {
+    throw new SkepError(code, 'the result is unknown, because this manager has no leader', {
+      help: 'what has begun goes on with the next leader; skep info shows the state of this manager',
+    });
+  }
   if (code !== 'UNAVAILABLE' || outageMs > MAX_OUTAGE_MS) throw thrown;
 }
 

@@ -3,6 +3,7 @@ import { describe, it } from 'node:test';
 import { saveCluster } from '../../../cli/commands/cluster/cluster.ts';
 import type { Context } from '../../../cli/context.ts';
 import { readSavedClusters } from '../../../cli/remote/saved-clusters.ts';
+import { SkepError } from '../../../lib/errors.ts';
 import { runSkep, withDaemon } from '../daemon-double.ts';
 import { sampleNode, sampleService, sampleTask } from '../sample-objects.ts';
 import { environmentWithSsh } from '../ssh-double.ts';
@@ -44,14 +45,25 @@ describe('Ctrl-C during the drain of skep machine rm', () => {
   });
 });
 
-describe('Ctrl-C during skep gitops sync', () => {
-  it('does not go on to wait for the stack', async () => {
-    const repository = {
-      id: 'r1',
-      spec: { name: 'shop' },
-      status: { state: 'new' },
-      syncRequests: 1,
-    } as never;
+describe('the wait of skep gitops sync', () => {
+  const repository = { id: 'r1', spec: { name: 'shop' }, status: { state: 'new' }, syncRequests: 1 } as never;
+
+  it('does not claim that nothing was changed when the leader is lost', async () => {
+    const control = {
+      syncRepository: async () => repository,
+      listRepositories: async () => {
+        throw new SkepError('NOT_LEADER', 'the swarm has no leader; nothing was changed');
+      },
+    };
+    await withDaemon({ control }, async ({ run }) => {
+      const { exitCode, stderr } = await run(['gitops', 'sync', 'shop']);
+      assert.equal(exitCode, 1);
+      assert.match(stderr, /the result is unknown/);
+      assert.doesNotMatch(stderr, /nothing was changed/);
+    });
+  });
+
+  it('does not go on to the stack after Ctrl-C', async () => {
     const control = {
       syncRepository: async () => repository,
       listRepositories: async () => ({ repositories: [repository] }),
