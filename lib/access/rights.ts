@@ -66,6 +66,11 @@ export function allows({ role, terminal }: Right, ability: Ability): boolean {
   return rank >= rankOf('operator') || (rank >= 0 && terminal === true);
 }
 
+/** Reports whether the right lets its holder deploy, but not operate the swarm. */
+export function isOfDeployer(right: Right): boolean {
+  return allows(right, 'deploy') && rankOf(swarmRoleOf([right])) < rankOf('operator');
+}
+
 function covers(right: Place, { stack, service }: Place): boolean {
   if (right.service !== undefined) return service !== undefined && isSameName(right.service, service);
   return right.stack === undefined || (stack !== undefined && isSameName(right.stack, stack));

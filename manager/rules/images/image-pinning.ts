@@ -192,7 +192,8 @@ function pinStandIn(
     );
   }
   const pinned = pinLatestTagged(container, localNames(view, image));
-  return { ...pinned, warnings: [`${image} is the image of stack ${owner.stack}`, ...pinned.warnings] };
+  const holder = owner.stack === undefined ? 'the operators' : `stack ${owner.stack}`;
+  return { ...pinned, warnings: [`${image} is the image of ${holder}`, ...pinned.warnings] };
 }
 
 function lookupOf(view: StoreView, container: ContainerSpec, facts: PinningFacts): ImageLookup {

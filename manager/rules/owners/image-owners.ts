@@ -49,7 +49,7 @@ export function runsLocalImage({ spec }: Service, repository: string): boolean {
 }
 
 /** Reports whether anybody may have limited rights. */
-export function hasDeployers({ cluster, repositories }: ObjectTables): boolean {
+function hasDeployers({ cluster, repositories }: ObjectTables): boolean {
   return accessOf(cluster).grants.length + repositories.size > 0;
 }
 

@@ -40,7 +40,7 @@ import { oldNodesOf, withLabelsOf } from './node-map.ts';
 import { describeSuspended, requireNoOtherRehearsal, withRehearsal } from './rehearsal.ts';
 import { lostRecord, newNodeOf, planData, type RestoredData, type Restoring } from './restored-data.ts';
 import { withSavedLimits } from './restored-limits.ts';
-import { isSameOwner, planOwners } from './restored-owners.ts';
+import { isSameRecord, planOwners } from './restored-owners.ts';
 import { planServices } from './restored-services.ts';
 import {
   requireProtection,
@@ -371,12 +371,7 @@ function shownData({ nodes, volumes, images, services }: RestoredData) {
 /** Reports whether the swarm still lacks a restored object. Another owner and a lost volume give way to it. */
 export function isMissing(view: StoreView, object: StoreObject): boolean {
   const stored = findObject(view, object.kind, object.id);
-  if (stored?.kind === 'owner' && object.kind === 'owner')
-    return (
-      !isSameOwner(object, stored) ||
-      stored.isUnclaimed !== object.isUnclaimed ||
-      stored.maker !== object.maker
-    );
+  if (stored?.kind === 'owner' && object.kind === 'owner') return !isSameRecord(object, stored);
   if (stored?.kind !== 'volume') return stored === undefined;
   return stored.nodeId === '' || whyLost(view, stored) !== undefined;
 }

@@ -1,76 +1,96 @@
 // Whose the volumes and images of a backup are. Their records are stored before them, so nobody else can have them
 // meanwhile, or after a restore that has ended early.
 
+import { accessOf } from '../../../../lib/access/accounts.ts';
 import { isLimitedRepository } from '../../../../lib/access/repositories.ts';
+import { isOfDeployer } from '../../../../lib/access/rights.ts';
 import { splitVolume } from '../../../../lib/backups/volume-reference.ts';
 import type { Owner, StoreObject } from '../../../../lib/domain/objects.ts';
 import { failedPrecondition } from '../../../../lib/errors.ts';
 import {
   firstOwnerOfImage,
-  hasDeployers,
   localRepositories,
   ownerOfImage,
   repositoryOfImage,
   runsLocalImage,
 } from '../../../rules/owners/image-owners.ts';
-import { isSameStack } from '../../../rules/owners/places.ts';
+import { isSameStack, isShared } from '../../../rules/owners/places.ts';
 import { EXPECTED_FOR_MS, newOwner, type Ownership, recordedOwner } from '../../../rules/owners/records.ts';
 import { firstOwnerOfVolume, ownerOfVolume, volumeExists } from '../../../rules/owners/volume-owners.ts';
-import { identityOn } from '../../../rules/volumes/volume-places.ts';
+import { holdersOf, identityOn } from '../../../rules/volumes/volume-places.ts';
 import { createMountLookup } from '../../../rules/volumes/volume-users.ts';
 import { type ObjectTables, tablesOf } from '../../../store/core/indexes.ts';
 import { managersHave } from '../../../store/core/manager-formats.ts';
 import { stateFromObjects, viewOfState } from '../../../store/core/memory-state.ts';
 import type { RestoredData, Restoring } from './restored-data.ts';
 
-export function isSameOwner(left: Ownership, right: Ownership): boolean {
+function isSameOwner(left: Ownership, right: Ownership): boolean {
   return left.isCommon === right.isCommon && left.stack?.toLowerCase() === right.stack?.toLowerCase();
 }
 
-/** Returns the IDs of the images, or the identities of the folders, that the nodes have under the name. */
-function contentsOf({ nodes }: ObjectTables, { of, name }: Owner): readonly string[] {
-  if (of === 'volume') return [...nodes.values()].flatMap((node) => identityOn(node, name) ?? []);
-  return [...nodes.values()]
+/** Reports whether two records give the same rights. */
+export function isSameRecord(left: Ownership, right: Ownership): boolean {
+  const marks = ['maker', 'isUnclaimed', 'isUnverified'] as const;
+  return isSameOwner(left, right) && marks.every((mark) => left[mark] === right[mark]);
+}
+
+/** A name that has an owner in the backup. */
+interface SavedName {
+  readonly restored: Owner;
+  /** A restored service uses it. */
+  readonly isNeeded: boolean;
+  /** This swarm has some of what the old one had under the name. */
+  readonly hasSaved: boolean;
+  /** This swarm has something else under the name. */
+  readonly hasOthers: boolean;
+}
+
+function backupsOf({ backups }: ObjectTables, { of, name }: Owner): readonly string[] {
+  if (of !== 'volume') return [];
+  return [...backups.values()]
+    .filter(({ spec }) => splitVolume(spec.volume).name === name)
+    .map(({ id }) => id);
+}
+
+/** Identifies the images or folders that the nodes have under the name. A folder has no identity before its first task. */
+function contentsOf(swarm: ObjectTables, { of, name }: Owner): readonly string[] {
+  if (of === 'volume') return holdersOf(swarm, name).map((node) => identityOn(node, name) ?? node.id);
+  return [...swarm.nodes.values()]
     .flatMap(({ description }) => description?.images ?? [])
     .filter(({ localReferences }) => localReferences.some((one) => repositoryOfImage(one) === name))
     .map(({ imageId }) => imageId);
 }
 
-function hasBackups({ backups }: ObjectTables, volume: string): boolean {
-  return [...backups.values()].some(({ spec }) => splitVolume(spec.volume).name === volume);
+function compareContents({ view, saved }: Restoring, restored: Owner) {
+  const [present, old] = [contentsOf(view, restored), contentsOf(saved, restored)];
+  return {
+    hasSaved: present.some((id) => old.includes(id)),
+    hasOthers:
+      present.some((id) => !old.includes(id)) ||
+      backupsOf(view, restored).some((id) => !saved.backups.has(id)),
+  };
 }
 
-function mayTakeImage({ view, saved, restore }: Restoring, restored: Owner, own: Ownership): boolean {
+function mayTakeImage({ view, restore }: Restoring, name: SavedName, own: Ownership): boolean {
+  const { restored, hasSaved, hasOthers } = name;
   const { stack } = restore.choices;
   if ([...view.services.values()].some((service) => runsLocalImage(service, restored.name))) return false;
-  const [ids = [], savedIds = []] = [view, saved].map((swarm) => contentsOf(swarm, restored));
-  const hasOthers = ids.some((id) => !savedIds.includes(id));
   if (stack === '' && !hasOthers) return true;
   if (own.maker === 'deployer') return false;
-  // The record is that of a restore that has ended early.
-  if (ids.length === 0) return true;
-  if (own.isUnclaimed !== true) return false;
-  if (!hasOthers) return true;
+  if (!hasOthers) return own.isUnclaimed === true || !hasSaved;
   // An assumed owner of other images gives way only to one that opens them to nobody.
-  if (own.maker !== undefined || restored.isCommon || (stack !== '' && !isSameStack(restored.stack, stack)))
-    return false;
+  if (own.isUnclaimed !== true || own.maker !== undefined || restored.isCommon) return false;
+  if (stack !== '' && !isSameStack(restored.stack, stack)) return false;
   return own.isCommon === true || restored.stack === undefined || isSameStack(restored.stack, own.stack);
 }
 
-/** A whole backup only goes into a swarm without services, and its own get a present folder only by `--keep-volumes`. */
-function mayTakeVolume({ view, restore }: Restoring, name: string, isNeeded: boolean): boolean {
-  if (restore.choices.stack === '' && isNeeded) return true;
-  return !hasBackups(view, name) && !volumeExists(view, name) && createMountLookup(view)(name).length === 0;
-}
-
-/** Reports whether this swarm has given away, or would give away, data of the old one that no restored service uses. */
-function exposesUnusedData({ view, saved, restore }: Restoring, restored: Owner): boolean {
-  // The swarm that made the backup has changed the owner on purpose.
-  if (restored.isCommon || view.cluster?.id === saved.cluster?.id) return false;
-  if (restored.of === 'volume' && restore.choices.stack === '' && hasBackups(saved, restored.name))
-    return true;
-  const present = contentsOf(view, restored);
-  return present.length > 0 && contentsOf(saved, restored).some((id) => present.includes(id));
+function mayTakeVolume({ view, restore }: Restoring, { restored, hasOthers }: SavedName): boolean {
+  const { name } = restored;
+  if (hasOthers) return false;
+  if (restore.choices.stack === '') return true;
+  return (
+    backupsOf(view, restored).length + createMountLookup(view)(name).length === 0 && !volumeExists(view, name)
+  );
 }
 
 function firstOwnersOfVolumes(
@@ -109,67 +129,91 @@ function flagOf({ stack, isCommon }: Ownership): string {
   return isCommon ? '--everyone' : stack === undefined ? '--operators' : `--stack ${stack}`;
 }
 
-/** Returns false once the restore stores objects, because those may be its own repositories. */
+/** Reports whether the swarm has deployers, or gets some with the restore. */
 function meetsDeployers({ view, saved, restore }: Restoring): boolean {
   const { stack } = restore.choices;
-  if (restore.hasSettings) return false;
-  if (hasDeployers(view)) return true;
-  if (stack === '') return hasDeployers(saved);
-  return [...saved.repositories.values()].some(
-    ({ spec }) => spec.name === stack && isLimitedRepository(spec),
+  const hasGrant = ({ cluster }: ObjectTables) =>
+    accessOf(cluster).grants.some(({ right }) => isOfDeployer(right));
+  const brought = [...saved.repositories.values()].filter(({ spec }) => stack === '' || spec.name === stack);
+  return (
+    hasGrant(view) ||
+    (stack === '' && hasGrant(saved)) ||
+    [...view.repositories.values(), ...brought].some(({ spec }) => isLimitedRepository(spec))
   );
 }
 
-/**
- * Returns the record for a name with the data of two owners, if it needs a new one, and a warning. Throws if the
- * operators cannot protect both: a deployer may use all that has the name of something that its services use.
- */
-function settleConflict(restoring: Restoring, restored: Owner, own: Ownership, isNeeded: boolean) {
-  const { of, name } = restored;
-  const text = `the ${of} ${name} belongs to ${holderOf(restored)} in the backup, but to ${holderOf(own)} in this swarm`;
-  const command = `skep owner set ${of} ${name} ${flagOf(restored)}`;
-  if ((isNeeded && meetsDeployers(restoring)) || restored.isUnverified || own.isUnverified)
-    throw failedPrecondition(text, {
-      help: `remove it here, or hand over all that has this name: ${command}`,
-    });
-  const maker = own.maker === 'deployer' ? own.maker : (restored.maker ?? own.maker);
-  if (restored.isCommon || (isSameOwner(own, {}) && maker === own.maker))
-    return { records: [], warning: `${text}, which stays so` };
+/** Returns the marks that keep the images of deployers from others, if either record has them. */
+function marksOf(left: Ownership, right: Ownership): Ownership {
+  const maker = left.maker === 'deployer' ? left.maker : (right.maker ?? left.maker);
   return {
-    records: [newOwner(of, name, maker === undefined ? {} : { maker }, restored.createdAtMs)],
-    warning: `${text}; it goes to the operators, who can hand over all that has this name: ${command}`,
+    ...(maker && { maker }),
+    ...((left.isUnverified || right.isUnverified) && { isUnverified: true }),
   };
+}
+
+interface Settlement {
+  /** Absent if the swarm keeps what it has. */
+  readonly ownership?: Ownership;
+  readonly warning?: string;
+}
+
+/** Throws if a deployer would get the data of another owner: it may use all that has a name which its services use. */
+function settleConflict(restoring: Restoring, name: SavedName, own: Ownership): Settlement {
+  const { view, saved, restore } = restoring;
+  const { restored, isNeeded, hasSaved } = name;
+  const text = `the ${restored.of} ${restored.name} belongs to ${holderOf(restored)} in the backup, but to ${holderOf(own)} in this swarm`;
+  const handOver = `hand over all that has this name: skep owner set ${restored.of} ${restored.name} ${flagOf(restored)}`;
+  const refusal = failedPrecondition(text, { help: `remove it here, or ${handOver}` });
+  const isHandedOver = hasSaved && view.cluster?.id === saved.cluster?.id;
+  const isAllowed = own.isCommon || isShared(view, restore.choices.stack, restored.of, restored.name);
+  if (isNeeded && !(isHandedOver && isAllowed) && meetsDeployers(restoring)) throw refusal;
+  if (isHandedOver || restored.isCommon) return isNeeded ? { warning: `${text}, which stays so` } : {};
+  const ownership = marksOf(own, restored);
+  // Only the record of a stack can limit a name to that stack.
+  if (ownership.isUnverified) throw refusal;
+  const result = isSameOwner(own, ownership) ? 'stays with' : 'goes to';
+  return { ownership, warning: `${text}; it ${result} the operators, who can ${handOver}` };
+}
+
+function settle(restoring: Restoring, name: SavedName): Settlement {
+  const { view, saved, restore } = restoring;
+  const { restored, isNeeded, hasSaved, hasOthers } = name;
+  const isImage = restored.of === 'image';
+  const own = isImage ? ownerOfImage(view, restored.name) : ownerOfVolume(view, restored.name);
+  // A volume has no owner before a service has had it.
+  if (own === undefined) return isNeeded || !hasOthers ? { ownership: restored } : {};
+  if (isImage ? mayTakeImage(restoring, name, own) : mayTakeVolume(restoring, name))
+    return { ownership: restored };
+  const getsBackups = restore.choices.stack === '' && backupsOf(saved, restored).length > 0;
+  if (!isNeeded && !hasSaved && !getsBackups) return {};
+  if (!isSameOwner(restored, own)) return settleConflict(restoring, name, own);
+  const ownership = { ...own, ...marksOf(own, restored) };
+  return isImage && !isSameRecord(ownership, own) ? { ownership } : {};
 }
 
 /** Returns the records to store. Those of what is not restored end by themselves. */
 export function planOwners(restoring: Restoring, data: RestoredData, nowMs: number) {
   const { view, saved, restore } = restoring;
   const { stack } = restore.choices;
-  const owners: Owner[] = [];
-  const warnings: string[] = [];
-  if (!managersHave(view, 'owners')) return { owners, warnings };
+  const plan = { owners: [] as Owner[], warnings: [] as string[] };
+  if (!managersHave(view, 'owners')) return plan;
   const needed = {
     volume: new Set([...data.mounted, ...data.volumes.map(({ part }) => part)].map(({ name }) => name)),
     image: new Set(data.images.flatMap(({ part }) => part.names.map(repositoryOfImage))),
   };
-  for (const owner of savedOwners(saved, [...needed.volume], nowMs)) {
-    const { of, name } = owner;
+  for (const restored of savedOwners(saved, [...needed.volume], nowMs)) {
+    const { of, name } = restored;
     const isNeeded = needed[of].has(name);
-    const isChosen = owner.copyOf === undefined && (stack === '' || isSameStack(owner.stack, stack));
+    const isChosen = restored.copyOf === undefined && (stack === '' || isSameStack(restored.stack, stack));
     if (!isNeeded && !isChosen) continue;
-    const own = of === 'image' ? ownerOfImage(view, name) : ownerOfVolume(view, name);
-    const mayTake =
-      own === undefined ||
-      (of === 'image' ? mayTakeImage(restoring, owner, own) : mayTakeVolume(restoring, name, isNeeded));
-    if (mayTake) owners.push(owner);
-    else if (!isSameOwner(owner, own) && (isNeeded || exposesUnusedData(restoring, owner))) {
-      const { records, warning } = settleConflict(restoring, owner, own, isNeeded);
-      owners.push(...records);
-      warnings.push(warning);
-    }
+    const { ownership, warning } = settle(restoring, {
+      restored,
+      isNeeded,
+      ...compareContents(restoring, restored),
+    });
+    if (ownership !== undefined)
+      plan.owners.push({ ...newOwner(of, name, ownership, nowMs), expectedUntilMs: nowMs + EXPECTED_FOR_MS });
+    if (warning !== undefined) plan.warnings.push(warning);
   }
-  return {
-    owners: owners.map((owner) => ({ ...owner, expectedUntilMs: nowMs + EXPECTED_FOR_MS })),
-    warnings,
-  };
+  return plan;
 }

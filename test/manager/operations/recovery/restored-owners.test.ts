@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it, type TestContext } from 'node:test';
 import { accessOf } from '../../../../lib/access/accounts.ts';
-import type { NodeImage, StoreObject } from '../../../../lib/domain/objects.ts';
+import type { NodeImage, Share, StoreObject } from '../../../../lib/domain/objects.ts';
 import { SkepError } from '../../../../lib/errors.ts';
 import { STACK_LABEL } from '../../../../lib/text/labels.ts';
 import { backupOf } from '../../../../manager/backup/backup-decoder.ts';
@@ -162,7 +162,7 @@ describe('the restore of one stack', () => {
     }
   });
 
-  it('gives such a name to the operators in a swarm of admins, so that no later deployer gets it', () => {
+  it('gives such a name to the operators in a swarm of admins', () => {
     for (const [old, present] of CONFLICTS) {
       const result = plan(old, [...NEW, ...present], { stack: 'bill' });
       assert.deepEqual(holdersIn(result), ['operators']);
@@ -204,10 +204,52 @@ describe('the restore of one stack', () => {
     assert.throws(() => plan(old, ofShop, { stack: 'bill' }), { help: /skep owner set/ });
   });
 
-  it('is continued by a new leader when it has stored the repository of an admin', () => {
+  it('can be continued or repeated when it has stored the repository of an admin', () => {
     const old = [...withImage({ stack: 'bill' }), followed('admin')];
-    const stored = after(ofShop, plan(old, ofShop, { stack: 'bill' }));
-    assert.deepEqual(holdersIn(plan(old, stored, { stack: 'bill', hasSettings: true })), []);
+    const stored = after(ofShop, plan(old, ofShop, { stack: 'bill' })).filter(
+      ({ kind }) => kind !== 'service',
+    );
+    for (const hasSettings of [true, false])
+      assert.deepEqual(holdersIn(plan(old, stored, { stack: 'bill', hasSettings })), ['operators']);
+  });
+
+  it('takes neither viewers, operators nor the repositories of admins for deployers', () => {
+    const grants = ([{ role: 'viewer', stack: 'shop' }, { role: 'operator' }] as const).map((right) => ({
+      ...GRANT,
+      right,
+    }));
+    const swarm = cluster({ id: 'new', access: { ...accessOf(undefined), grants } });
+    const present = [swarm, ...ofShop.slice(1), repository('shop')];
+    assert.deepEqual(holdersIn(plan(withImage({ stack: 'bill' }), present, { stack: 'bill' })), [
+      'operators',
+    ]);
+  });
+
+  it("notes that a deployer has made an image, also if the name is the same stack's here", () => {
+    const marks = { maker: 'deployer', isUnverified: true } as const;
+    for (const own of [{}, { maker: marks.maker }]) {
+      const present = [...NEW, holding([OTHER]), ownedBy({ stack: 'bill', ...own })];
+      const owners = restored(
+        plan(withImage({ stack: 'bill', ...marks }), present, { stack: 'bill' }),
+        'owner',
+      );
+      const stored = owners.filter((owner) => isMissing(viewOf(...present), owner));
+      assert.partialDeepStrictEqual(stored, [{ stack: 'bill', ...marks }]);
+    }
+  });
+
+  it('leaves a name with the owner to which an admin has handed it, if the stack may still use it', () => {
+    const sameSwarm = (grants: (typeof GRANT)[], shares: Share[], own: Ownership) => [
+      cluster({ id: 'old', access: { ...accessOf(undefined), grants, shares } }),
+      ...[...OLD.slice(1), holding([IMAGE]), ownedBy(own)],
+    ];
+    const restoreInto = (present: readonly StoreObject[]) =>
+      holdersIn(plan(withImage({ stack: 'bill' }), present, { stack: 'bill' }));
+    const share = { kind: 'image', name: 'private', stack: 'bill', createdAtMs: 0 } as const;
+    assert.deepEqual(restoreInto(sameSwarm([], [], { stack: 'shop' })), []);
+    assert.deepEqual(restoreInto(sameSwarm([GRANT], [share], { stack: 'shop' })), []);
+    assert.deepEqual(restoreInto(sameSwarm([GRANT], [], { isCommon: true })), []);
+    assert.throws(() => restoreInto(sameSwarm([GRANT], [], { stack: 'shop' })), { help: /owner set/ });
   });
 });
 
@@ -226,7 +268,8 @@ describe('what a node has kept of the old swarm, and no restored service uses', 
     for (const swarm of [NEW, WITH_DEPLOYER]) {
       for (const stack of ['', 'bill']) {
         const result = plan(old, [...swarm, KEPT, ...ofShop], { stack });
-        assert.deepEqual(holdersIn(result), ['operators', 'operators']);
+        // Only the image has other data beside it, and a whole restore takes back what is all its own.
+        assert.deepEqual(holdersIn(result), ['operators', stack === '' ? 'bill' : 'operators']);
       }
     }
   });
@@ -238,6 +281,19 @@ describe('what a node has kept of the old swarm, and no restored service uses', 
   it('is not mistaken for other data with its name', () => {
     for (const stack of ['', 'bill'])
       assert.deepEqual(holdersIn(plan(old, [...NEW, node('new', [OTHER]), ...ofShop], { stack })), []);
+  });
+
+  it('is not mistaken for a volume that an admin has made, and that has no owner yet', () => {
+    const made = host('m', ['files'], {
+      ...AS_MANAGER,
+      description: { volumeDetails: { identities: {}, onStorage: [] } },
+    });
+    const volumesIn = (present: StoreObject) =>
+      restored(plan(old, [...NEW, present], { stack: 'bill' }), 'owner').filter(({ of }) => of === 'volume');
+    assert.deepEqual(
+      [made, node('new', []), KEPT].map((one) => volumesIn(one).length),
+      [0, 0, 1],
+    );
   });
 
   it('includes the backups of a volume, which the restore brings', () => {
@@ -257,6 +313,25 @@ describe('the owner of a restored volume', () => {
   it('replaces that of a restore that has ended early', () => {
     const present = [...NEW, MANAGER, volumeOf('shop')];
     assert.deepEqual(ownersOf(plan([...old, volumeOf('bill')], present), present), ['bill']);
+  });
+
+  it("gets neither another stack's folder nor its backups, also in a whole restore", () => {
+    const ofShop = [
+      [host('n', ['shop_files']), { volumes: { shop_files: 'exclude' } }],
+      [host('n', ['shop_files']), { keepsVolumes: true }],
+      [ownBackup('shop_files'), {}],
+    ] as const;
+    for (const [data, choices] of ofShop) {
+      const present = [MANAGER, data, volumeOf('shop')];
+      const restoreInto = (swarm: readonly StoreObject[]) =>
+        plan(
+          [...OLD, host('m', ['shop_files']), app('db', ['shop_files']), volumeOf('bill')],
+          [...swarm, ...present],
+          choices,
+        );
+      assert.deepEqual(holdersIn(restoreInto(NEW)), ['operators']);
+      assert.throws(() => restoreInto(WITH_DEPLOYER), { help: /owner set/ });
+    }
   });
 
   it('follows from its services, in a backup of an earlier release', () => {
