@@ -140,6 +140,12 @@ function cursorAfter(batch: LogBatch, reader: LogReader): Cursor {
   return { ...reader.position(), mark };
 }
 
+async function noteSizes(run: ForwarderRun, reader: LogReader): Promise<void> {
+  const current = await sizesOf(reader.files());
+  const older = run.state.files.filter(({ key }) => !current.some((file) => file.key === key));
+  run.state = { ...run.state, files: [...older, ...current] };
+}
+
 /**
  * Counts a batch as received once the connection has stayed open for a while after it. Saves the progress periodically,
  * and returns the unconfirmed batches.
@@ -158,9 +164,7 @@ async function confirmReceived(
     run.isDown = false;
   }
   if (nowMs - run.savedAtMs >= PERIOD_MS) {
-    const current = await sizesOf(reader.files());
-    const older = run.state.files.filter(({ key }) => !current.some((file) => file.key === key));
-    run.state = { ...run.state, files: [...older, ...current] };
+    await noteSizes(run, reader);
     await save(run);
   }
   return unconfirmed;
@@ -241,6 +245,7 @@ async function runConnection(run: ForwarderRun, files: readonly LogFile[]): Prom
   } finally {
     run.connection?.close();
     run.connection = null;
+    if (reader !== null && run.isComplete) await noteSizes(run, reader);
     await (reader === null ? closeFiles(files) : reader.close());
     await save(run);
   }

@@ -15,6 +15,7 @@ import type { LogReceiver } from '../../../../../lib/validation/log-driver.ts';
 import { systemClock } from '../../../../../platform/system-clock.ts';
 import { eventually } from '../../../../harness/eventually.ts';
 import { makeFolder } from '../../../../harness/folder.ts';
+import { steppedClock } from '../../../../harness/stepped-clock.ts';
 import { createLogWriter, partsOf } from '../log-writer.ts';
 
 /** The clock runs twenty times as fast, so that the tests do not wait for timeouts. */
@@ -82,6 +83,7 @@ async function createLineServer(where: { readonly path: string } | { readonly po
       reads = value;
     },
     connections: () => connections,
+    hasInput: () => [...sockets].some(({ bytesRead }) => bytesRead > 0),
     isIdle: () => sockets.size === 0,
     /** Returns the log texts of the received JSON lines. */
     logs: () => lines.map((line) => (JSON.parse(line) as { log: string }).log),
@@ -270,6 +272,22 @@ describe('the forwarding of a log', () => {
     const numbers = new Set(server.logs().map((text) => Number.parseInt(text, 10)));
     assert.equal(numbers.size, 1_000);
     await server.down();
+  });
+
+  it('reports the lines that a receiver has not read when its log is removed', async () => {
+    const server = await createLineServer();
+    server.setReads(false);
+    const writer = createLogWriter(path, 100_000_000, 2);
+    writeFileSync(path, '');
+    const { clock: stoppedClock, advance } = steppedClock(0);
+    const forwarder = start(tcp(server.port), () => true, stoppedClock);
+    await eventually('a connection', () => server.connections() >= 1);
+    for (let index = 0; index < 1_000; index++) writer.write(`${'x'.repeat(16_000)}\n`, 1_000);
+    forwarder.stop(5_000, true);
+    await eventually('the first lines', () => server.hasInput());
+    advance(5_000);
+    await forwarder.done;
+    assert.ok(messages.includes('A log was removed before all of it could be forwarded.'));
   });
 
   it('supports RFC 5424 over UDP and a Unix socket', async () => {
