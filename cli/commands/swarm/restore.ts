@@ -58,7 +58,9 @@ function formatPlan(plan: RestorePlan, nowMs: number): string {
 }
 
 async function ask(context: Context, request: RestoreSwarmRequest): Promise<RestorePlan> {
-  for await (const plan of context.control().restoreSwarm(request, NO_TIMEOUT)) return plan;
+  // Leaving before the end of the stream would count as a cancellation in the audit log.
+  const [plan] = await Array.fromAsync(context.control().restoreSwarm(request, NO_TIMEOUT));
+  if (plan !== undefined) return plan;
   throw new SkepError('UNAVAILABLE', 'interrupted: the leader did not answer', {
     help: 'skep swarm backup status shows whether the restore has begun',
   });
