@@ -45,6 +45,14 @@ function switchValue(name: string, value: string): boolean {
   return truth;
 }
 
+/** Splits `-ie=value` into `-i` and `-e=value`. Returns other words unchanged. */
+function splitShortFlags(options: readonly KnownOption[], word: string): readonly string[] {
+  const [, letters = '', last] = /^-([a-zA-Z]+)([a-zA-Z]=.*)$/s.exec(word) ?? [];
+  const switches = [...letters].map((letter) => `-${letter}`);
+  const isSwitch = (name: string) => options.some((option) => option.short === name && !takesValue(option));
+  return last !== undefined && switches.every(isSwitch) ? [...switches, `-${last}`] : [word];
+}
+
 /**
  * Rewrites the forms that Docker accepts and commander does not: `-f=value` to `--flag=value`, and for flags without a
  * value `--flag=true` to `--flag` and `--flag=false` to `--no-flag`. Accepts every boolean of {@link parseBoolean}.
@@ -58,9 +66,12 @@ export function normalizeFlags(
   const result: string[] = [];
   let index = 0;
   while (index < argv.length) {
-    const word = argv[index] ?? '';
-    if (word === '--' || (stopsAtOperand && !word.startsWith('-'))) break;
+    const given = argv[index] ?? '';
+    if (given === '--' || (stopsAtOperand && !given.startsWith('-'))) break;
     index++;
+    const words = splitShortFlags(options, given);
+    result.push(...words.slice(0, -1));
+    const word = words.at(-1) ?? given;
     const equals = word.indexOf('=');
     const name = equals < 0 ? word : word.slice(0, equals);
     const option = options.find((candidate) => candidate.long === name || candidate.short === name);
@@ -132,7 +143,7 @@ export class SkepCommand extends Command {
 
   /** Adds `--no-flag` only when `--flag=false` is used, to keep it out of the help. */
   private addOpposites(argv: readonly string[]): void {
-    for (const word of argv) {
+    for (const word of argv.flatMap((given) => splitShortFlags(this.options, given))) {
       const [, name, value = ''] = /^(-[^=]+)=(.*)$/s.exec(word) ?? [];
       if (parseBoolean(value) !== false) continue;
       const option = this.options.find(

@@ -4,7 +4,7 @@ import * as fc from 'fast-check';
 import { parseSince, parseTail } from '../../../cli/commands/options.ts';
 import { parseScale } from '../../../cli/commands/service/update.ts';
 import { parseLabels, refuseValue } from '../../../cli/flag-values.ts';
-import { normalizeFlags, UsageError } from '../../../cli/usage.ts';
+import { normalizeFlags, SkepCommand, UsageError } from '../../../cli/usage.ts';
 import { normalizeCapability } from '../../../lib/specification/container-fields.ts';
 import { readEnvironment } from '../../../lib/specification/environment.ts';
 import { readCommand } from '../../../lib/specification/field.ts';
@@ -115,6 +115,12 @@ describe('parsers of flags', () => {
       ...['--env=B=2', '-eC=3', '-e', '-e=4'],
       ...['image', '-e=5'],
     ]);
+    const command = new SkepCommand()
+      .option('-i, --interactive')
+      .option('-t, --tty')
+      .option('-e, --env <pair>');
+    command.parseOptions(['-te=A=1', '-it=false']);
+    assert.deepEqual(command.opts(), { env: 'A=1', interactive: true, tty: false });
   });
 
   it('accept the same boolean values as Go', () => {
