@@ -1,4 +1,4 @@
-import { SkepError } from '../../lib/errors.ts';
+import { hasCode, SkepError } from '../../lib/errors.ts';
 import { pause, systemClock } from '../../platform/system-clock.ts';
 import type { Context } from '../context.ts';
 import { INTERRUPTED_EXIT_CODE } from '../usage.ts';
@@ -10,16 +10,19 @@ export const HINT_DELAY_MS = 30_000;
 /** How long an unavailable daemon is retried. This is enough for a restart. */
 export const MAX_OUTAGE_MS = 30_000;
 
-/** Rethrows the error, unless the daemon has been unavailable only briefly and may be restarting. */
+const GOES_ON = 'the managers go on with what has begun; skep info shows the state of this one';
+
+/** Throws, unless the daemon has been unavailable only briefly and may be restarting. */
 export function ignoreBriefOutage(thrown: unknown, outageMs: number): undefined {
-  const code = thrown instanceof SkepError ? thrown.code : undefined;
   // The manager would say that nothing was changed, which is only true of this one request.
-  if (code === 'NOT_LEADER') {
-    throw new SkepError(code, 'the result is unknown, because this manager has no leader', {
-      help: 'what has begun goes on with the next leader; skep info shows the state of this manager',
-    });
-  }
-  if (code !== 'UNAVAILABLE' || outageMs > MAX_OUTAGE_MS) throw thrown;
+  if (hasCode(thrown, 'NOT_LEADER'))
+    throw new SkepError('NOT_LEADER', 'the result is unknown: no leader answers', { help: GOES_ON });
+  if (!(thrown instanceof SkepError) || thrown.code !== 'UNAVAILABLE') throw thrown;
+  if (outageMs <= MAX_OUTAGE_MS) return;
+  throw new SkepError('UNAVAILABLE', `the result is unknown: ${thrown.message}`, {
+    help: thrown.help || GOES_ON,
+    cause: thrown,
+  });
 }
 
 export interface OperationState {

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { ignoreBriefOutage, MAX_OUTAGE_MS } from '../../../cli/commands/await-done.ts';
 import { saveCluster } from '../../../cli/commands/cluster/cluster.ts';
 import type { Context } from '../../../cli/context.ts';
 import { readSavedClusters } from '../../../cli/remote/saved-clusters.ts';
@@ -60,6 +61,15 @@ describe('the wait of skep gitops sync', () => {
       assert.equal(exitCode, 1);
       assert.match(stderr, /the result is unknown/);
       assert.doesNotMatch(stderr, /nothing was changed/);
+    });
+  });
+
+  it('says that the result is unknown after a long outage', () => {
+    const thrown = new SkepError('UNAVAILABLE', 'no leader confirmed a read');
+    assert.equal(ignoreBriefOutage(thrown, MAX_OUTAGE_MS), undefined);
+    assert.throws(() => ignoreBriefOutage(thrown, MAX_OUTAGE_MS + 1), {
+      code: 'UNAVAILABLE',
+      message: 'the result is unknown: no leader confirmed a read',
     });
   });
 
