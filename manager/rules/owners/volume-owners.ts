@@ -12,7 +12,7 @@ import { createMountLookup, volumesOfTask } from '../volumes/volume-users.ts';
 import { isSameStack, isShared, knownStacks, placeOfService, stackOfName } from './places.ts';
 import { expectedOwner, newOwner, type Ownership, recordedOwner } from './records.ts';
 
-function recordsNamed(view: StoreView, name: string): readonly Volume[] {
+export function recordsNamed(view: Pick<StoreView, 'volumes' | 'nodes'>, name: string): readonly Volume[] {
   return [view.volumes.get(name) ?? [], nodeVolumesNamed(view, name)].flat();
 }
 

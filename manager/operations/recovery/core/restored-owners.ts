@@ -16,7 +16,12 @@ import {
 } from '../../../rules/owners/image-owners.ts';
 import { isSameStack, isShared } from '../../../rules/owners/places.ts';
 import { EXPECTED_FOR_MS, newOwner, type Ownership, recordedOwner } from '../../../rules/owners/records.ts';
-import { firstOwnerOfVolume, ownerOfVolume, volumeExists } from '../../../rules/owners/volume-owners.ts';
+import {
+  firstOwnerOfVolume,
+  ownerOfVolume,
+  recordsNamed,
+  volumeExists,
+} from '../../../rules/owners/volume-owners.ts';
 import { holdersOf, identityOn } from '../../../rules/volumes/volume-places.ts';
 import { createMountLookup } from '../../../rules/volumes/volume-users.ts';
 import { type ObjectTables, tablesOf } from '../../../store/core/indexes.ts';
@@ -43,6 +48,8 @@ interface SavedName {
   readonly hasSaved: boolean;
   /** This swarm has something else under the name. */
   readonly hasOthers: boolean;
+  /** This swarm has made the backup and has had the name ever since, so another owner was given on purpose. */
+  readonly isKept: boolean;
 }
 
 function backupsOf({ backups }: ObjectTables, { of, name }: Owner): readonly string[] {
@@ -52,19 +59,29 @@ function backupsOf({ backups }: ObjectTables, { of, name }: Owner): readonly str
     .map(({ id }) => id);
 }
 
-/** Identifies the images or folders that the nodes have under the name. A folder has no identity before its first task. */
+/** Identifies the images or folders with the name, also lost ones. A folder has no identity before its first task. */
 function contentsOf(swarm: ObjectTables, { of, name }: Owner): readonly string[] {
-  if (of === 'volume') return holdersOf(swarm, name).map((node) => identityOn(node, name) ?? node.id);
+  if (of === 'volume') {
+    return [
+      ...holdersOf(swarm, name).map((node) => identityOn(node, name) ?? node.id),
+      ...recordsNamed(swarm, name).flatMap(({ identity }) => identity ?? []),
+    ];
+  }
   return [...swarm.nodes.values()]
     .flatMap(({ description }) => description?.images ?? [])
-    .filter(({ localReferences }) => localReferences.some((one) => repositoryOfImage(one) === name))
+    .filter(({ localReferences }) =>
+      localReferences.some((one) => one.includes(name) && repositoryOfImage(one) === name),
+    )
     .map(({ imageId }) => imageId);
 }
 
 function compareContents({ view, saved }: Restoring, restored: Owner) {
-  const [present, old] = [contentsOf(view, restored), contentsOf(saved, restored)];
+  const present = contentsOf(view, restored);
+  const old = present.length === 0 ? [] : contentsOf(saved, restored);
+  const hasSaved = present.some((id) => old.includes(id));
   return {
-    hasSaved: present.some((id) => old.includes(id)),
+    hasSaved,
+    isKept: hasSaved && view.cluster?.id === saved.cluster?.id,
     hasOthers:
       present.some((id) => !old.includes(id)) ||
       backupsOf(view, restored).some((id) => !saved.backups.has(id)),
@@ -158,16 +175,17 @@ interface Settlement {
 }
 
 /** Throws if a deployer would get the data of another owner: it may use all that has a name which its services use. */
-function settleConflict(restoring: Restoring, name: SavedName, own: Ownership): Settlement {
-  const { view, saved, restore } = restoring;
-  const { restored, isNeeded, hasSaved } = name;
+function settleConflict(restoring: Restoring, name: SavedName, known: Ownership | undefined): Settlement {
+  const { view, restore } = restoring;
+  const { restored, isNeeded } = name;
+  const own = known ?? {};
+  const isKept = name.isKept && known !== undefined;
   const text = `the ${restored.of} ${restored.name} belongs to ${holderOf(restored)} in the backup, but to ${holderOf(own)} in this swarm`;
   const handOver = `hand over all that has this name: skep owner set ${restored.of} ${restored.name} ${flagOf(restored)}`;
   const refusal = failedPrecondition(text, { help: `remove it here, or ${handOver}` });
-  const isHandedOver = hasSaved && view.cluster?.id === saved.cluster?.id;
   const isAllowed = own.isCommon || isShared(view, restore.choices.stack, restored.of, restored.name);
-  if (isNeeded && !(isHandedOver && isAllowed) && meetsDeployers(restoring)) throw refusal;
-  if (isHandedOver || restored.isCommon) return isNeeded ? { warning: `${text}, which stays so` } : {};
+  if (isNeeded && !(isKept && isAllowed) && meetsDeployers(restoring)) throw refusal;
+  if (isKept || restored.isCommon) return isNeeded ? { warning: `${text}, which stays so` } : {};
   const ownership = marksOf(own, restored);
   // Only the record of a stack can limit a name to that stack.
   if (ownership.isUnverified) throw refusal;
@@ -177,24 +195,28 @@ function settleConflict(restoring: Restoring, name: SavedName, own: Ownership): 
 
 function settle(restoring: Restoring, name: SavedName): Settlement {
   const { view, saved, restore } = restoring;
-  const { restored, isNeeded, hasSaved, hasOthers } = name;
+  const { restored, isNeeded, hasSaved, hasOthers, isKept } = name;
+  const { stack } = restore.choices;
   const isImage = restored.of === 'image';
-  const own = isImage ? ownerOfImage(view, restored.name) : ownerOfVolume(view, restored.name);
+  const isChosen =
+    isNeeded || (restored.copyOf === undefined && (stack === '' || isSameStack(restored.stack, stack)));
+  if (!isChosen && !hasSaved) return {};
   // A volume has no owner before a service has had it.
-  if (own === undefined) return isNeeded || !hasOthers ? { ownership: restored } : {};
-  if (isImage ? mayTakeImage(restoring, name, own) : mayTakeVolume(restoring, name))
+  const own = isImage ? ownerOfImage(view, restored.name) : ownerOfVolume(view, restored.name);
+  if (own === undefined && (isNeeded || !hasOthers)) return { ownership: restored };
+  const mayYield = own !== undefined && (own.isUnclaimed === true || (isChosen && !isKept));
+  if (mayYield && (isImage ? mayTakeImage(restoring, name, own) : mayTakeVolume(restoring, name)))
     return { ownership: restored };
-  const getsBackups = restore.choices.stack === '' && backupsOf(saved, restored).length > 0;
-  if (!isNeeded && !hasSaved && !getsBackups) return {};
-  if (!isSameOwner(restored, own)) return settleConflict(restoring, name, own);
-  const ownership = { ...own, ...marksOf(own, restored) };
-  return isImage && !isSameRecord(ownership, own) ? { ownership } : {};
+  const getsBackups = stack === '' && backupsOf(saved, restored).length > 0;
+  if (!isChosen || !(isNeeded || hasSaved || getsBackups)) return {};
+  if (!isSameOwner(restored, own ?? {})) return settleConflict(restoring, name, own);
+  const ownership = { ...own, ...marksOf(own ?? {}, restored) };
+  return own === undefined || (isImage && !isKept && !isSameRecord(ownership, own)) ? { ownership } : {};
 }
 
 /** Returns the records to store. Those of what is not restored end by themselves. */
 export function planOwners(restoring: Restoring, data: RestoredData, nowMs: number) {
-  const { view, saved, restore } = restoring;
-  const { stack } = restore.choices;
+  const { view, saved } = restoring;
   const plan = { owners: [] as Owner[], warnings: [] as string[] };
   if (!managersHave(view, 'owners')) return plan;
   const needed = {
@@ -203,14 +225,8 @@ export function planOwners(restoring: Restoring, data: RestoredData, nowMs: numb
   };
   for (const restored of savedOwners(saved, [...needed.volume], nowMs)) {
     const { of, name } = restored;
-    const isNeeded = needed[of].has(name);
-    const isChosen = restored.copyOf === undefined && (stack === '' || isSameStack(restored.stack, stack));
-    if (!isNeeded && !isChosen) continue;
-    const { ownership, warning } = settle(restoring, {
-      restored,
-      isNeeded,
-      ...compareContents(restoring, restored),
-    });
+    const facts = { restored, isNeeded: needed[of].has(name), ...compareContents(restoring, restored) };
+    const { ownership, warning } = settle(restoring, facts);
     if (ownership !== undefined)
       plan.owners.push({ ...newOwner(of, name, ownership, nowMs), expectedUntilMs: nowMs + EXPECTED_FOR_MS });
     if (warning !== undefined) plan.warnings.push(warning);

@@ -275,7 +275,41 @@ describe('what a node has kept of the old swarm, and no restored service uses', 
   });
 
   it('stays with the stack to which an admin of that swarm has handed it since', () => {
-    assert.deepEqual(holdersIn(plan(old, [...OLD, KEPT, ...ofShop], { stack: 'bill' })), []);
+    for (const stack of ['', 'bill']) {
+      for (const kept of [KEPT, node('files-on-m', [IMAGE])])
+        assert.deepEqual(holdersIn(plan(old, [...OLD, kept, ...ofShop], { stack })), []);
+    }
+  });
+
+  it('gets its owner also by the restore of another stack, unless it has one', () => {
+    const saved = [...old, app('shop_web', [], { labels: { [STACK_LABEL]: 'shop' } })];
+    const holdersWith = (...owners: readonly StoreObject[]) =>
+      holdersIn(plan(saved, [...NEW, node('files-on-m', [IMAGE]), ...owners], { stack: 'shop' }));
+    assert.deepEqual(holdersWith(), ['bill', 'bill']);
+    assert.deepEqual(holdersWith(...ofShop), []);
+  });
+
+  it('stays confirmed if an admin of that swarm has confirmed its name since', () => {
+    const made = { stack: 'bill', maker: 'deployer' } as const;
+    const present = [...OLD, holding([IMAGE]), ownedBy(made)];
+    const saved = [...old, ownedBy({ ...made, isUnverified: true })];
+    const owners = restored(plan(saved, present, { stack: 'bill' }), 'owner');
+    assert.deepEqual(
+      owners.map(({ of }) => of),
+      ['volume'],
+    );
+  });
+
+  it('goes to the operators if it is beside a folder without an owner, and not by the label of its record', () => {
+    for (const saved of [filesOf('bill'), newOwner('volume', 'files', {}, NOW_MS)]) {
+      const result = plan([...old, saved, ownBackup('files')], [...NEW, node('new', [])]);
+      assert.deepEqual(holdersIn(result), ['bill', 'operators']);
+    }
+  });
+
+  it("is not mistaken for another stack's volume whose node was removed", () => {
+    const lost = { ...bound('files', 'gone'), removedNodeName: 'gone' };
+    assert.deepEqual(holdersIn(plan(old, [...NEW, MANAGER, lost, filesOf('shop')])), ['bill']);
   });
 
   it('is not mistaken for other data with its name', () => {
