@@ -40,7 +40,7 @@ import { oldNodesOf, withLabelsOf } from './node-map.ts';
 import { describeSuspended, requireNoOtherRehearsal, withRehearsal } from './rehearsal.ts';
 import { lostRecord, newNodeOf, planData, type RestoredData, type Restoring } from './restored-data.ts';
 import { withSavedLimits } from './restored-limits.ts';
-import { isSameRecord, planOwners } from './restored-owners.ts';
+import { isSameRecord, planOwners, shareOmissions } from './restored-owners.ts';
 import { planServices } from './restored-services.ts';
 import {
   requireProtection,
@@ -336,6 +336,7 @@ export function planRestore(restoring: Restoring, context: DecisionContext): Pla
           ...serviceOmissions(saved, data.services),
           ...omissions,
           ...settings.omissions,
+          ...shareOmissions(restoring),
         ],
         ...(isWhole ? unusedVolumes(saved, data.mounted) : []),
       ],

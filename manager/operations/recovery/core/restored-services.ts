@@ -15,6 +15,7 @@ import {
   type Task,
 } from '../../../../lib/domain/objects.ts';
 import { ensureError, failedPrecondition } from '../../../../lib/errors.ts';
+import { addValue, type Multimap } from '../../../../lib/lists.ts';
 import { nodeMatches, parseConstraints } from '../../../../lib/placement/placement.ts';
 import { openRuns, withChangedRuns, withSuspension } from '../../../../lib/schedules/runs.ts';
 import { jobOf, scheduleOf } from '../../../../lib/schedules/schedule.ts';
@@ -53,6 +54,7 @@ import { servicesOfUsers } from './coverage.ts';
 import { withGlobalResult } from './global-results.ts';
 import { type NodeMap, renamedConstraint } from './node-map.ts';
 import { newNodeOf, type RestoredData, type Restoring } from './restored-data.ts';
+import { checkStandIn } from './restored-owners.ts';
 
 /** A job keeps its ended tasks, so that it does not run again. With more, they would not fit in one transaction. */
 const MAX_JOB_TASKS = 200;
@@ -82,6 +84,14 @@ function specsOf({ spec, previousSpec }: Service): readonly ServiceSpec[] {
   return previousSpec === undefined ? [spec] : [spec, previousSpec];
 }
 
+/** Returns the services by the IDs of the objects that they, or their rollbacks, use. */
+function usersOf(services: readonly Service[], kind: FileKind | 'network'): Multimap<string, Service> {
+  const users: Multimap<string, Service> = new Map();
+  for (const service of services)
+    for (const id of specsOf(service).flatMap(REFERENCES[kind])) addValue(users, id, service);
+  return users;
+}
+
 function newNetwork(view: StoreView, context: DecisionContext, spec: Network['spec']): Network {
   try {
     return createNetworkRule(view, context, spec).result;
@@ -93,15 +103,13 @@ function newNetwork(view: StoreView, context: DecisionContext, spec: Network['sp
   }
 }
 
-function planNetworks(
-  { view, saved, restore }: Restoring,
-  services: readonly Service[],
-  context: DecisionContext,
-) {
+function planNetworks(restoring: Restoring, services: readonly Service[], context: DecisionContext) {
+  const { view, saved, restore } = restoring;
   const { stack } = restore.choices;
-  const used = new Set(services.flatMap(specsOf).flatMap(REFERENCES.network));
+  const used = usersOf(services, 'network');
   const replaced = new Map<string, string>();
   const added: Network[] = [];
+  const warnings: string[] = [];
   for (const network of saved.networks.values()) {
     const { id, spec } = network;
     if (view.networks.has(id) || spec.ingress) continue;
@@ -112,6 +120,7 @@ function planNetworks(
       added.push({ ...newNetwork(view, context, spec), id });
       continue;
     }
+    warnings.push(...checkStandIn(restoring, network, existing, used.get(id) ?? []));
     const isWeaker =
       (spec.internal && !existing.spec.internal) || (spec.encrypted && !existing.spec.encrypted);
     if (isWeaker || existing.spec.driver !== spec.driver) {
@@ -124,7 +133,7 @@ function planNetworks(
     }
     replaced.set(id, existing.id);
   }
-  return { replaced, added };
+  return { replaced, added, warnings };
 }
 
 function isSameContent(left: StoredFile, right: StoredFile): boolean {
@@ -135,15 +144,16 @@ function isSameContent(left: StoredFile, right: StoredFile): boolean {
 
 /** `names` are the secrets that backups and repositories use. */
 function planFiles(
-  { view, saved, restore }: Restoring,
+  restoring: Restoring,
   services: readonly Service[],
   kind: FileKind,
   names: readonly string[],
 ) {
+  const { view, saved, restore } = restoring;
   const { stack } = restore.choices;
   const [ofBackup, ofSwarm] =
     kind === 'secret' ? [saved.secrets, view.secrets] : [saved.configs, view.configs];
-  const used = new Set(services.flatMap(specsOf).flatMap(REFERENCES[kind]));
+  const used = usersOf(services, kind);
   const versions = Map.groupBy<string, StoredFile>(ofBackup.values(), ({ id }) => fileIdOf(id));
   const replaced = new Map<string, StoredFile>();
   const added: StoredFile[] = [];
@@ -157,6 +167,7 @@ function planFiles(
       added.push(...(versions.get(fileId) ?? []));
       continue;
     }
+    warnings.push(...checkStandIn(restoring, file, existing, used.get(fileId) ?? []));
     replaced.set(fileId, existing);
     if (isSameContent(existing, file)) continue;
     if (isOwn) {
@@ -408,7 +419,7 @@ export function planServices(
   const oldTasks = Map.groupBy(saved.tasks.values(), ({ serviceId }) => serviceId);
   const keepsResults = managersHave(restoring.view, 'deploys');
   const suspendedIds: string[] = [];
-  const warnings = files.flatMap((plan) => plan.warnings);
+  const warnings = [networks, ...files].flatMap((plan) => plan.warnings);
   const services = data.services.map((old) => {
     const { spec, previousSpec, ...others } = withoutOldTasks(restoring, old, context.nowMs);
     const replaced: Service = {
