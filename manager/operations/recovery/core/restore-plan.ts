@@ -24,6 +24,7 @@ import { stackOf } from '../../../../lib/text/labels.ts';
 import type { Omission, RestorePlan } from '../../../../proto/backup-messages.ts';
 import { transactionCodec } from '../../../../proto/messages.ts';
 import { checkedChanges } from '../../../rules/check/check-write.ts';
+import { isSameStack } from '../../../rules/owners/places.ts';
 import { constraintWarnings } from '../../../rules/services/service-checks.ts';
 import { isSuspended, recoveryOf, withRecovery } from '../../../rules/swarm/recovery.ts';
 import { setBackupKeyRule } from '../../../rules/volumes/backup-access.ts';
@@ -40,7 +41,8 @@ import { oldNodesOf, withLabelsOf } from './node-map.ts';
 import { describeSuspended, requireNoOtherRehearsal, withRehearsal } from './rehearsal.ts';
 import { lostRecord, newNodeOf, planData, type RestoredData, type Restoring } from './restored-data.ts';
 import { withSavedLimits } from './restored-limits.ts';
-import { isSameRecord, planOwners, shareOmissions } from './restored-owners.ts';
+import { isSameRecord, planOwners } from './restored-owners.ts';
+import { shareOmissions } from './restored-references.ts';
 import { planServices } from './restored-services.ts';
 import {
   requireProtection,
@@ -61,6 +63,16 @@ export interface Plan extends Pick<RestoredData, 'volumes' | 'images'> {
 
 function requireRoom({ view, saved, restore }: Restoring): void {
   const { stack } = restore.choices;
+  const twin = [
+    ...[...view.services.values()].map(stackOf),
+    ...[...view.stacks.values()].map(({ name }) => name),
+    ...[...view.repositories.values()].map(({ spec }) => spec.name),
+  ].find((name) => name !== stack && isSameStack(name, stack));
+  if (twin !== undefined) {
+    throw failedPrecondition(`the swarm has a stack ${twin}, and letter case does not tell stacks apart`, {
+      help: `remove it first: skep stack rm ${twin}`,
+    });
+  }
   // A restore that continues finds its own services.
   const others = servicesOfUsers(view).filter(({ id }) => !(restore.hasSettings && saved.services.has(id)));
   const names = others
@@ -134,20 +146,35 @@ function backupsToRestore({ view, saved, restore }: Restoring, { mounted, volume
   };
 }
 
-function certificatesToRestore(
-  { view, saved, restore }: Restoring,
-  { services }: RestoredData,
-): readonly SiteCertificate[] {
+function certificatesToRestore({ view, saved, restore }: Restoring, { services }: RestoredData) {
   const hosts = services.flatMap(({ spec }) => hostsOf(spec));
   const keyOf = ({ names, source }: SiteCertificate): string => `${source === 'own'} ${names.join()}`;
   const present = new Map([...view.certificates.values()].map((one) => [keyOf(one), one.id]));
-  return [...saved.certificates.values()]
+  const all = [...saved.certificates.values()]
     .filter(
       ({ names }) =>
         restore.choices.stack === '' || names.some((name) => hosts.some((host) => isNameFor(name, host))),
     )
     .filter((certificate) => (present.get(keyOf(certificate)) ?? certificate.id) === certificate.id)
-    .map(({ order: _, ...certificate }) => certificate);
+    .map(({ order: _, ...certificate }): SiteCertificate => certificate);
+  // The swarm removes the certificates that it renews where an uploaded one covers their names.
+  const ofOthers = [...view.certificates.values()]
+    .filter(({ source, unusedSinceMs }) => source !== 'own' && unusedSinceMs === undefined)
+    .flatMap(({ names }) => names)
+    .filter((host) => restore.choices.stack !== '' && !hosts.includes(host));
+  const replacedBy = ({ source, names }: SiteCertificate) =>
+    ofOthers.filter((host) => source === 'own' && names.some((name) => isNameFor(name, host)));
+  return {
+    certificates: all.filter((one) => replacedBy(one).length === 0),
+    omissions: all
+      .filter((one) => replacedBy(one).length > 0)
+      .map(
+        (one): Omission => ({
+          what: `the uploaded certificate for ${shortList(one.names)}`,
+          reason: `it would replace that of ${shortList(replacedBy(one))}; skep certificate add brings it back`,
+        }),
+      ),
+  };
 }
 
 function placementWarnings(
@@ -227,11 +254,10 @@ function planOthers(restoring: Restoring, data: RestoredData) {
   const { stack } = restore.choices;
   const isWanted = (name: string): boolean => stack === '' || name === stack;
   const { backups, omissions } = backupsToRestore(restoring, data);
-  const repositories = [...saved.repositories.values()].filter(
-    ({ id, spec }) =>
-      isWanted(spec.name) &&
-      [...view.repositories.values()].every((own) => own.id === id || own.spec.name !== spec.name),
-  );
+  const followed = [...saved.repositories.values()].filter(({ spec }) => isWanted(spec.name));
+  const isTaken = ({ id, spec }: Repository) =>
+    [...view.repositories.values()].some((own) => own.id !== id && own.spec.name === spec.name);
+  const ofSites = certificatesToRestore(restoring, data);
   const stacks = [...saved.stacks.values()]
     .filter(
       ({ name, removing }) =>
@@ -245,11 +271,18 @@ function planOthers(restoring: Restoring, data: RestoredData) {
     .map((record) => lostRecord(saved, record));
   return {
     backups,
-    repositories,
+    repositories: followed.filter((one) => !isTaken(one)),
     stacks,
     unmounted,
-    omissions,
-    certificates: certificatesToRestore(restoring, data),
+    omissions: [
+      ...omissions,
+      ...ofSites.omissions,
+      ...followed.filter(isTaken).map(({ spec }) => ({
+        what: `the repository of stack ${spec.name}`,
+        reason: 'this swarm has its own, which goes on deploying the stack',
+      })),
+    ],
+    certificates: ofSites.certificates,
   };
 }
 

@@ -1,14 +1,12 @@
-// Whose the objects of a backup are, if the swarm knows their names too. The records of volumes and images are stored
-// before the data, so nobody else can have it meanwhile, or after a restore that has ended early.
+// Whose the volumes and images of a backup are. Their records are stored before them, so nobody else can have them
+// meanwhile, or after a restore that has ended early.
 
 import { accessOf } from '../../../../lib/access/accounts.ts';
 import { isLimitedRepository } from '../../../../lib/access/repositories.ts';
 import { isOfDeployer } from '../../../../lib/access/rights.ts';
 import { splitVolume } from '../../../../lib/backups/volume-reference.ts';
-import type { Config, Network, Owner, Secret, Service, StoreObject } from '../../../../lib/domain/objects.ts';
+import type { Owner, StoreObject } from '../../../../lib/domain/objects.ts';
 import { failedPrecondition } from '../../../../lib/errors.ts';
-import { stackOf } from '../../../../lib/text/labels.ts';
-import type { Omission } from '../../../../proto/backup-messages.ts';
 import {
   firstOwnerOfImage,
   localRepositories,
@@ -31,7 +29,7 @@ import { managersHave } from '../../../store/core/manager-formats.ts';
 import { stateFromObjects, viewOfState } from '../../../store/core/memory-state.ts';
 import type { RestoredData, Restoring } from './restored-data.ts';
 
-function isSameOwner(left: Ownership, right: Ownership): boolean {
+export function isSameOwner(left: Ownership, right: Ownership): boolean {
   return left.isCommon === right.isCommon && left.stack?.toLowerCase() === right.stack?.toLowerCase();
 }
 
@@ -144,7 +142,7 @@ function holderOf({ stack, isCommon }: Ownership): string {
   return isCommon ? 'everyone' : stack === undefined ? 'the operators' : `stack ${stack}`;
 }
 
-function describeConflict(what: string, restored: Ownership, own: Ownership): string {
+export function describeConflict(what: string, restored: Ownership, own: Ownership): string {
   return `the ${what} belongs to ${holderOf(restored)} in the backup, but to ${holderOf(own)} in this swarm`;
 }
 
@@ -152,16 +150,20 @@ function flagOf({ stack, isCommon }: Ownership): string {
   return isCommon ? '--everyone' : stack === undefined ? '--operators' : `--stack ${stack}`;
 }
 
-/** Reports whether the swarm has deployers, or gets some with the restore. */
-function meetsDeployers({ view, saved, restore }: Restoring): boolean {
+/** Reports whether the swarm has deployers, or gets some with the restore. `ofStack` asks only for that stack's. */
+export function meetsDeployers({ view, saved, restore }: Restoring, ofStack?: string): boolean {
   const { stack } = restore.choices;
+  const counts = (name: string | undefined) =>
+    ofStack === undefined || name === undefined || isSameStack(name, ofStack);
   const hasGrant = ({ cluster }: ObjectTables) =>
-    accessOf(cluster).grants.some(({ right }) => isOfDeployer(right));
+    accessOf(cluster).grants.some(({ right }) => isOfDeployer(right) && counts(right.stack));
   const brought = [...saved.repositories.values()].filter(({ spec }) => stack === '' || spec.name === stack);
   return (
     hasGrant(view) ||
     (stack === '' && hasGrant(saved)) ||
-    [...view.repositories.values(), ...brought].some(({ spec }) => isLimitedRepository(spec))
+    [...view.repositories.values(), ...brought].some(
+      ({ spec }) => isLimitedRepository(spec) && counts(spec.name),
+    )
   );
 }
 
@@ -238,58 +240,4 @@ export function planOwners(restoring: Restoring, data: RestoredData, nowMs: numb
     if (warning !== undefined) plan.warnings.push(warning);
   }
   return plan;
-}
-
-type Labelled = Network | Secret | Config;
-
-function ownershipOf(object: Labelled): Ownership {
-  const stack = stackOf(object);
-  return stack === undefined ? {} : { stack };
-}
-
-/**
- * Throws unless the swarm's object may stand for the one of the backup, which the restored services `users` name.
- * Returns a warning if a stack gets what is another's.
- */
-export function checkStandIn(
-  restoring: Restoring,
-  restored: Labelled,
-  present: Labelled,
-  users: readonly Service[],
-): readonly string[] {
-  const { view, restore } = restoring;
-  const [old, own] = [ownershipOf(restored), ownershipOf(present)];
-  if (isSameOwner(old, own)) return [];
-  const { kind, spec } = present;
-  const text = describeConflict(`${kind} ${spec.name}`, old, own);
-  const remove = `remove it first: skep ${kind} rm ${spec.name}`;
-  const isOfRestoredStack =
-    old.stack !== undefined &&
-    (restore.choices.stack === '' || isSameStack(old.stack, restore.choices.stack));
-  if (isOfRestoredStack && own.stack !== undefined) throw failedPrecondition(text, { help: remove });
-  // An admin has prepared it. Secrets and configs also need the content of the backup.
-  if (isOfRestoredStack) return [];
-  const stacks =
-    users.length === 0 ? [restore.choices.stack] : users.map((service) => stackOf(service) ?? '');
-  const stranger = stacks.find(
-    (stack) => !isSameStack(stack, own.stack) && !isShared(view, stack, kind, spec.name),
-  );
-  if (stranger === undefined) return [];
-  if (!meetsDeployers(restoring)) return [`${text}; the restored services get that one`];
-  const share =
-    stranger === '' ? '' : `; or share it: skep share add ${kind} ${spec.name} --stack ${stranger}`;
-  throw failedPrecondition(text, { help: remove + share });
-}
-
-/** A share names an object of the old swarm, so only an admin can tell whether it suits this one. */
-export function shareOmissions({ view, saved, restore }: Restoring): readonly Omission[] {
-  return accessOf(saved.cluster)
-    .shares.filter(
-      ({ kind, name, stack }) =>
-        isSameStack(stack, restore.choices.stack) && !isShared(view, stack, kind, name),
-    )
-    .map(({ kind, name, stack }) => ({
-      what: `the share of ${kind} ${name}`,
-      reason: `a single stack brings none; its deployers need skep share add ${kind} ${name} --stack ${stack}`,
-    }));
 }

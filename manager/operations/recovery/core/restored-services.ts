@@ -1,21 +1,16 @@
-// The services of a backup as the new swarm gets them, with the networks, secrets and configs that they use.
+// The services of a backup as the new swarm gets them.
 
 import type { ContainerSpec } from '../../../../lib/domain/container-spec.ts';
 import {
-  type Config,
   type FileKind,
   isTerminal,
   isWanted,
-  type Network,
-  type Secret,
   type Service,
   type ServiceSpec,
   type StoreObject,
   type SwarmRestore,
   type Task,
 } from '../../../../lib/domain/objects.ts';
-import { ensureError, failedPrecondition } from '../../../../lib/errors.ts';
-import { addValue, type Multimap } from '../../../../lib/lists.ts';
 import { nodeMatches, parseConstraints } from '../../../../lib/placement/placement.ts';
 import { openRuns, withChangedRuns, withSuspension } from '../../../../lib/schedules/runs.ts';
 import { jobOf, scheduleOf } from '../../../../lib/schedules/schedule.ts';
@@ -27,7 +22,6 @@ import {
   versionOf,
 } from '../../../../lib/services/file-versions.ts';
 import { canFallBack } from '../../../../lib/services/previous-version.ts';
-import { REFERENCES } from '../../../../lib/services/references.ts';
 import { hasAllTraffic, isReleasing } from '../../../../lib/services/release.ts';
 import { mayRestart } from '../../../../lib/services/restart-rule.ts';
 import { isPerNode } from '../../../../lib/services/service-mode.ts';
@@ -36,12 +30,9 @@ import { slotMounts } from '../../../../lib/services/task-volumes.ts';
 import { hasJustReturned, knownVersion } from '../../../../lib/services/version-history.ts';
 import { mayMount } from '../../../../lib/services/volume-mounts.ts';
 import { stackOf } from '../../../../lib/text/labels.ts';
-import { isSameName } from '../../../../lib/text/same-name.ts';
 import { packSpec, unpackSpec } from '../../../../proto/packed-spec.ts';
 import { versionToStart } from '../../../orchestrator/rollout/version-to-start.ts';
 import { createTask } from '../../../orchestrator/slots.ts';
-import { newestFiles, newestNamed } from '../../../rules/files/file-users.ts';
-import { createNetworkRule } from '../../../rules/networks/network-rules.ts';
 import { serviceStatus } from '../../../rules/services/service-status.ts';
 import { isSuspended } from '../../../rules/swarm/recovery.ts';
 import { sourcesOfOnlyWriter } from '../../../rules/versions/only-writer.ts';
@@ -54,12 +45,10 @@ import { servicesOfUsers } from './coverage.ts';
 import { withGlobalResult } from './global-results.ts';
 import { type NodeMap, renamedConstraint } from './node-map.ts';
 import { newNodeOf, type RestoredData, type Restoring } from './restored-data.ts';
-import { checkStandIn } from './restored-owners.ts';
+import { planFiles, planNetworks, type StoredFile } from './restored-references.ts';
 
 /** A job keeps its ended tasks, so that it does not run again. With more, they would not fit in one transaction. */
 const MAX_JOB_TASKS = 200;
-
-type StoredFile = Secret | Config;
 
 /** The objects of the swarm that stand for those of the backup, because they have the same names. */
 interface Replacements {
@@ -78,108 +67,6 @@ export interface RestoredServices {
   /** The services whose schedules the restore has suspended. */
   readonly suspendedIds: readonly string[];
   readonly warnings: readonly string[];
-}
-
-function specsOf({ spec, previousSpec }: Service): readonly ServiceSpec[] {
-  return previousSpec === undefined ? [spec] : [spec, previousSpec];
-}
-
-/** Returns the services by the IDs of the objects that they, or their rollbacks, use. */
-function usersOf(services: readonly Service[], kind: FileKind | 'network'): Multimap<string, Service> {
-  const users: Multimap<string, Service> = new Map();
-  for (const service of services)
-    for (const id of specsOf(service).flatMap(REFERENCES[kind])) addValue(users, id, service);
-  return users;
-}
-
-function newNetwork(view: StoreView, context: DecisionContext, spec: Network['spec']): Network {
-  try {
-    return createNetworkRule(view, context, spec).result;
-  } catch (cause) {
-    throw failedPrecondition(ensureError(cause).message, {
-      help: `remove what is in its way, or first create a network ${spec.name} for its services`,
-      cause,
-    });
-  }
-}
-
-function planNetworks(restoring: Restoring, services: readonly Service[], context: DecisionContext) {
-  const { view, saved, restore } = restoring;
-  const { stack } = restore.choices;
-  const used = usersOf(services, 'network');
-  const replaced = new Map<string, string>();
-  const added: Network[] = [];
-  const warnings: string[] = [];
-  for (const network of saved.networks.values()) {
-    const { id, spec } = network;
-    if (view.networks.has(id) || spec.ingress) continue;
-    if (stack !== '' && stackOf(network) !== stack && !used.has(id)) continue;
-    const existing = [...view.networks.values()].find((other) => isSameName(other.spec.name, spec.name));
-    if (existing === undefined) {
-      // The pools of this swarm give it a subnet, unless the user chose one.
-      added.push({ ...newNetwork(view, context, spec), id });
-      continue;
-    }
-    warnings.push(...checkStandIn(restoring, network, existing, used.get(id) ?? []));
-    const isWeaker =
-      (spec.internal && !existing.spec.internal) || (spec.encrypted && !existing.spec.encrypted);
-    if (isWeaker || existing.spec.driver !== spec.driver) {
-      throw failedPrecondition(
-        `the swarm has a network ${spec.name} with another driver or less protection than that of the backup`,
-        {
-          help: `remove it first: skep network rm ${spec.name}`,
-        },
-      );
-    }
-    replaced.set(id, existing.id);
-  }
-  return { replaced, added, warnings };
-}
-
-function isSameContent(left: StoredFile, right: StoredFile): boolean {
-  return (
-    left.data.length === right.data.length && left.data.every((byte, index) => byte === right.data[index])
-  );
-}
-
-/** `names` are the secrets that backups and repositories use. */
-function planFiles(
-  restoring: Restoring,
-  services: readonly Service[],
-  kind: FileKind,
-  names: readonly string[],
-) {
-  const { view, saved, restore } = restoring;
-  const { stack } = restore.choices;
-  const [ofBackup, ofSwarm] =
-    kind === 'secret' ? [saved.secrets, view.secrets] : [saved.configs, view.configs];
-  const used = usersOf(services, kind);
-  const versions = Map.groupBy<string, StoredFile>(ofBackup.values(), ({ id }) => fileIdOf(id));
-  const replaced = new Map<string, StoredFile>();
-  const added: StoredFile[] = [];
-  const warnings: string[] = [];
-  for (const [fileId, file] of newestFiles(ofBackup)) {
-    const { name } = file.spec;
-    const isOwn = stack === '' || stackOf(file) === stack;
-    if (!isOwn && !used.has(fileId) && !names.includes(name)) continue;
-    const existing = newestNamed(ofSwarm, name);
-    if (existing === undefined || ofBackup.has(existing.id)) {
-      added.push(...(versions.get(fileId) ?? []));
-      continue;
-    }
-    warnings.push(...checkStandIn(restoring, file, existing, used.get(fileId) ?? []));
-    replaced.set(fileId, existing);
-    if (isSameContent(existing, file)) continue;
-    if (isOwn) {
-      throw failedPrecondition(`the swarm has a ${kind} ${name} with other content than that of the backup`, {
-        help: `remove it first: skep ${kind} rm ${name}`,
-      });
-    }
-    warnings.push(
-      `the stack gets the ${kind} ${name} of this swarm, whose content differs from that of the backup`,
-    );
-  }
-  return { replaced, added, warnings };
 }
 
 function withFiles(container: ContainerSpec, files: Replacements['files']): ContainerSpec {

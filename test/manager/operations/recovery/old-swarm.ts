@@ -1,9 +1,11 @@
 import assert from 'node:assert/strict';
+import { accessOf } from '../../../../lib/access/accounts.ts';
 import { KEEP_ALL } from '../../../../lib/backups/retention.ts';
 import type { Mount } from '../../../../lib/domain/container-spec.ts';
 import type {
   Backup,
   Cluster,
+  Grant,
   Node,
   Repository,
   RestoreChoices,
@@ -119,6 +121,15 @@ export const NEW: readonly StoreObject[] = [
   cluster({ id: 'new', joinTokens: { worker: 'new-worker', manager: 'new-manager' } }),
   network('new-host', { name: 'host', driver: 'host' }),
 ];
+
+export const GRANT = {
+  grantee: { kind: 'token', name: 'ci' },
+  right: { role: 'deployer', stack: 'shop' },
+  createdAtMs: 0,
+} as const;
+export const swarmWith = (grants: readonly Grant[]) =>
+  cluster({ id: 'new', access: { ...accessOf(undefined), grants } });
+export const WITH_DEPLOYER = [swarmWith([GRANT]), ...NEW.slice(1)];
 
 interface Case extends Partial<RestoreChoices> {
   readonly volumes?: SwarmBackupSpec['volumes'];

@@ -2,14 +2,13 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { accessOf } from '../../../../lib/access/accounts.ts';
 import type { Owner, StoreObject } from '../../../../lib/domain/objects.ts';
 import { STACK_LABEL } from '../../../../lib/text/labels.ts';
 import { isMissing, type Plan } from '../../../../manager/operations/recovery/core/restore-plan.ts';
 import { newOwner, type Ownership, recordedOwner } from '../../../../manager/rules/owners/records.ts';
-import { cluster, NOW_MS, nodeImage, viewOf } from '../../api/cluster-samples.ts';
+import { NOW_MS, nodeImage, viewOf } from '../../api/cluster-samples.ts';
 import { MANAGER } from './backed-up-swarm.ts';
-import { after, app, bound, host, NEW, OLD, plan, restored } from './old-swarm.ts';
+import { after, app, bound, host, NEW, OLD, plan, restored, WITH_DEPLOYER } from './old-swarm.ts';
 
 const NAME = 'private';
 const IMAGES = {
@@ -52,16 +51,11 @@ function swarmsOf({ of, saved, own, contents, isUsed, hasDeployer }: Meeting) {
   const container = isUsed && of === 'image' ? { image: `${NAME}:1`, imageId: IMAGES.old.imageId } : {};
   const mounts = isUsed && of === 'volume' ? [NAME] : [];
   const web = app('bill_web', mounts, { container, labels: { [STACK_LABEL]: 'bill' } });
-  const grant = {
-    grantee: { kind: 'token', name: 'ci' },
-    right: { role: 'deployer', stack: 'shop' },
-  } as const;
-  const access = { ...accessOf(undefined), grants: hasDeployer ? [{ ...grant, createdAtMs: 0 }] : [] };
   const records = mounts.map((name) => bound(name, 'old'));
   return {
     old: [...OLD, ...nodesWith(of, ['old']), ...records, web, newOwner(of, NAME, saved, NOW_MS)],
     present: [
-      ...[cluster({ id: 'new', access }), ...NEW.slice(1)],
+      ...(hasDeployer ? WITH_DEPLOYER : NEW),
       ...[...nodesWith(of, contents), newOwner(of, NAME, own, NOW_MS)],
     ],
   };

@@ -12,23 +12,23 @@ import { startSwarmRestore } from '../../../../manager/operations/recovery/swarm
 import { newOwner, type Ownership, recordedOwner } from '../../../../manager/rules/owners/records.ts';
 import { changeRecovery, recoveryOf } from '../../../../manager/rules/swarm/recovery.ts';
 import { swarmCopiesMethods } from '../../../../proto/services.ts';
-import { cluster, counter, NOW_MS, network, nodeImage, viewOf } from '../../api/cluster-samples.ts';
+import { cluster, counter, NOW_MS, nodeImage, viewOf } from '../../api/cluster-samples.ts';
 import { openLeader } from '../hanging-leader.ts';
 import { MANAGER } from './backed-up-swarm.ts';
 import {
   after,
   app,
   bound,
+  GRANT,
   host,
-  META,
   NEW,
-  notes,
   OLD,
   ownBackup,
   plan,
   repository,
   restored,
   restoreWith,
+  WITH_DEPLOYER,
 } from './old-swarm.ts';
 
 const imageId = `sha256:${'1'.repeat(64)}`;
@@ -41,15 +41,6 @@ const BILL = app('bill_web', [], {
   container: { image: 'private:1', imageId },
   labels: { [STACK_LABEL]: 'bill' },
 });
-const GRANT = {
-  grantee: { kind: 'token', name: 'ci' },
-  right: { role: 'deployer', stack: 'shop' },
-  createdAtMs: 0,
-} as const;
-const WITH_DEPLOYER = [
-  cluster({ id: 'new', access: { ...accessOf(undefined), grants: [GRANT] } }),
-  ...NEW.slice(1),
-];
 const ownedBy = (ownership: Ownership) => newOwner('image', 'private', ownership, NOW_MS);
 
 const holdersIn = (result: Plan) =>
@@ -373,84 +364,5 @@ describe('the owner of a restored volume', () => {
   it('follows from its services, in a backup of an earlier release', () => {
     const present = [...NEW, MANAGER];
     assert.deepEqual(ownersOf(plan(old, present), present), ['operators']);
-  });
-});
-
-describe('a network, secret or config with the name of one in the backup', () => {
-  const KINDS = ['network', 'secret', 'config'] as const;
-  type Kind = (typeof KINDS)[number];
-  const objectOf = (kind: Kind, id: string, stack: string | undefined, text = 'same'): StoreObject => {
-    const spec = { name: 'bill_eu_x', labels: stack === undefined ? {} : { [STACK_LABEL]: stack } };
-    return kind === 'network' ? network(id, spec) : { kind, id, ...META, spec, data: Buffer.from(text) };
-  };
-  const oldWith = (kind: Kind, stack: string | undefined) => {
-    const items = [{ name: 'bill_eu_x', id: 'saved', target: 'x', uid: '0', gid: '0', mode: 0o444 }];
-    const uses = kind === 'network' ? { networks: ['saved'] } : { container: { [`${kind}s`]: { items } } };
-    const web = app('bill_web', [], { ...uses, labels: { [STACK_LABEL]: 'bill' } });
-    return [...OLD, host('m'), web, objectOf(kind, 'saved', stack)];
-  };
-  const restoreInto = (old: readonly StoreObject[], present: readonly StoreObject[], stack: string) =>
-    plan(old, [...present, MANAGER], { stack });
-  const forAll = (check: (kind: Kind, stack: string) => void) => {
-    for (const kind of KINDS) for (const stack of ['', 'bill']) check(kind, stack);
-  };
-
-  it("does not stand for the stack's own if it is another stack's", () =>
-    forAll((kind, stack) => {
-      const present = [...NEW, objectOf(kind, 'present', 'bill_eu')];
-      assert.throws(() => restoreInto(oldWith(kind, 'bill'), present, stack), {
-        message: `the ${kind} bill_eu_x belongs to stack bill in the backup, but to stack bill_eu in this swarm`,
-      });
-    }));
-
-  it('stands for an external one only with a share, if it has another owner and the swarm has deployers', () =>
-    forAll((kind, stack) => {
-      const [old, other] = [oldWith(kind, undefined), objectOf(kind, 'present', 'zed')];
-      assert.throws(() => restoreInto(old, [...WITH_DEPLOYER, other], stack), {
-        help: new RegExp(`skep share add ${kind} bill_eu_x --stack bill`),
-      });
-      const shares = [{ kind, name: 'bill_eu_x', stack: 'bill', createdAtMs: 0 }];
-      const sharing = cluster({ id: 'new', access: { ...accessOf(undefined), grants: [GRANT], shares } });
-      assert.doesNotMatch(notes(restoreInto(old, [sharing, ...NEW.slice(1), other], stack)), /belongs to/);
-      assert.match(notes(restoreInto(old, [...NEW, other], stack)), /but to stack zed in this swarm/);
-    }));
-
-  it('stands for one of the same owner, and so does one that an admin has prepared', () =>
-    forAll((kind, stack) => {
-      for (const [saved, own] of [
-        ['bill', 'bill'],
-        [undefined, undefined],
-        ['bill', undefined],
-        [undefined, 'bill'],
-      ]) {
-        const result = restoreInto(
-          oldWith(kind, saved),
-          [...WITH_DEPLOYER, objectOf(kind, 'present', own)],
-          stack,
-        );
-        assert.match(JSON.stringify(restored(result, 'service')), /"present"/);
-      }
-    }));
-
-  it("does not give a stack the operators' secret in place of a third stack's", () => {
-    const present = [...WITH_DEPLOYER, objectOf('secret', 'present', undefined, 'other')];
-    assert.throws(() => restoreInto(oldWith('secret', 'core'), present, 'bill'), { help: /skep share add/ });
-  });
-});
-
-describe('the shares of a stack that is restored alone', () => {
-  it('are named as left out, unless the swarm has them', () => {
-    const sharesOf = (id: string, ...names: readonly string[]) => {
-      const shares = names.map((name) => ({ kind: 'port', name, stack: 'bill', createdAtMs: 0 }) as const);
-      return cluster({ id, access: { ...accessOf(undefined), shares } });
-    };
-    const old = [
-      sharesOf('old', '25', '53'),
-      host('m'),
-      app('bill_web', [], { labels: { [STACK_LABEL]: 'bill' } }),
-    ];
-    const text = notes(plan(old, [sharesOf('new', '53'), MANAGER], { stack: 'bill' }));
-    assert.match(text, /skep share add port 25 --stack bill/);
-    assert.doesNotMatch(text, /port 53/);
   });
 });

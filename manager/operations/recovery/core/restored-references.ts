@@ -1,0 +1,204 @@
+// The networks, secrets and configs that restored services use: those of the backup, or the swarm's with the same names.
+
+import { accessOf } from '../../../../lib/access/accounts.ts';
+import type {
+  Config,
+  FileKind,
+  Network,
+  Secret,
+  Service,
+  ServiceSpec,
+} from '../../../../lib/domain/objects.ts';
+import { ensureError, failedPrecondition } from '../../../../lib/errors.ts';
+import { addValue, type Multimap, shortList } from '../../../../lib/lists.ts';
+import { fileIdOf } from '../../../../lib/services/file-versions.ts';
+import { REFERENCES } from '../../../../lib/services/references.ts';
+import { stackOf } from '../../../../lib/text/labels.ts';
+import { isSameName } from '../../../../lib/text/same-name.ts';
+import type { Omission } from '../../../../proto/backup-messages.ts';
+import { newestFiles, newestNamed } from '../../../rules/files/file-users.ts';
+import { createNetworkRule } from '../../../rules/networks/network-rules.ts';
+import { isSameStack, isShared } from '../../../rules/owners/places.ts';
+import type { Ownership } from '../../../rules/owners/records.ts';
+import type { DecisionContext, StoreView } from '../../../store/store.ts';
+import type { Restoring } from './restored-data.ts';
+import { describeConflict, isSameOwner, meetsDeployers } from './restored-owners.ts';
+
+export type StoredFile = Secret | Config;
+type Referenced = Network | StoredFile;
+
+function specsOf({ spec, previousSpec }: Service): readonly ServiceSpec[] {
+  return previousSpec === undefined ? [spec] : [spec, previousSpec];
+}
+
+/** Returns the services by the IDs of the objects that they, or their rollbacks, use. */
+function usersOf(services: readonly Service[], kind: FileKind | 'network'): Multimap<string, Service> {
+  const users: Multimap<string, Service> = new Map();
+  for (const service of services)
+    for (const id of specsOf(service).flatMap(REFERENCES[kind])) addValue(users, id, service);
+  return users;
+}
+
+function isSameContent(left: StoredFile, right: StoredFile): boolean {
+  return (
+    left.data.length === right.data.length && left.data.every((byte, index) => byte === right.data[index])
+  );
+}
+
+function ownershipOf(object: Referenced): Ownership {
+  const stack = stackOf(object);
+  return stack === undefined ? {} : { stack };
+}
+
+/** An admin may have prepared the network of a stack, but not for services that the backup does not know. */
+function checkPrepared(restoring: Restoring, { id, spec }: Network): readonly string[] {
+  const { view, saved } = restoring;
+  const others = [...view.services.values()].filter((service) => !saved.services.has(service.id));
+  const names = usersOf(others, 'network')
+    .get(id)
+    ?.map((service) => service.spec.name);
+  if (names === undefined) return [];
+  const text = `the network ${spec.name} of this swarm is also used by ${shortList([...new Set(names)])}`;
+  if (!meetsDeployers(restoring)) return [text];
+  throw failedPrecondition(text, { help: `remove it first: skep network rm ${spec.name}` });
+}
+
+/** Reports whether an object with the same owner and name leads to more than that of the backup did. */
+function givesMore(restored: Referenced, present: Referenced): boolean {
+  if (restored.kind === 'network' || present.kind === 'network') return stackOf(present) !== undefined;
+  return !isSameContent(restored, present);
+}
+
+/**
+ * Throws unless the swarm's object may stand for the one of the backup, which the restored services `users` name.
+ * Returns a warning if a stack gets what is another's.
+ */
+function checkStandIn(
+  restoring: Restoring,
+  restored: Referenced,
+  present: Referenced,
+  users: readonly Service[],
+): readonly string[] {
+  const { view, restore } = restoring;
+  const { kind, spec } = present;
+  const [old, own] = [ownershipOf(restored), ownershipOf(present)];
+  const hasSameOwner = isSameOwner(old, own);
+  const text = hasSameOwner
+    ? `the ${kind} ${spec.name} of this swarm is not that of the backup`
+    : describeConflict(`${kind} ${spec.name}`, old, own);
+  const remove = `remove it first: skep ${kind} rm ${spec.name}`;
+  const chosen = restore.choices.stack;
+  if (old.stack !== undefined && (chosen === '' || isSameStack(old.stack, chosen))) {
+    if (own.stack === undefined) return present.kind === 'network' ? checkPrepared(restoring, present) : [];
+    if (hasSameOwner) return [];
+    throw failedPrecondition(text, { help: remove });
+  }
+  if (hasSameOwner && !givesMore(restored, present)) return [];
+  const unshared = (users.length === 0 ? [chosen] : users.map((service) => stackOf(service) ?? '')).filter(
+    (stack) => !isSameStack(stack, own.stack) && !isShared(view, stack, kind, spec.name),
+  );
+  // Another owner's deployers could also reach the restored services.
+  const refused = unshared.find((stack) => meetsDeployers(restoring, hasSameOwner ? stack : undefined));
+  if (refused === undefined)
+    return hasSameOwner || unshared.length === 0 ? [] : [`${text}; the restored services get that one`];
+  const share = refused === '' ? '' : `; or share it: skep share add ${kind} ${spec.name} --stack ${refused}`;
+  throw failedPrecondition(text, { help: remove + share });
+}
+
+function newNetwork(view: StoreView, context: DecisionContext, spec: Network['spec']): Network {
+  try {
+    return createNetworkRule(view, context, spec).result;
+  } catch (cause) {
+    throw failedPrecondition(ensureError(cause).message, {
+      help: `remove what is in its way, or first create a network ${spec.name} for its services`,
+      cause,
+    });
+  }
+}
+
+export function planNetworks(restoring: Restoring, services: readonly Service[], context: DecisionContext) {
+  const { view, saved, restore } = restoring;
+  const { stack } = restore.choices;
+  const used = usersOf(services, 'network');
+  const replaced = new Map<string, string>();
+  const added: Network[] = [];
+  const warnings: string[] = [];
+  for (const network of saved.networks.values()) {
+    const { id, spec } = network;
+    if (view.networks.has(id) || spec.ingress) continue;
+    if (stack !== '' && stackOf(network) !== stack && !used.has(id)) continue;
+    const existing = [...view.networks.values()].find((other) => isSameName(other.spec.name, spec.name));
+    if (existing === undefined) {
+      // The pools of this swarm give it a subnet, unless the user chose one.
+      added.push({ ...newNetwork(view, context, spec), id });
+      continue;
+    }
+    warnings.push(...checkStandIn(restoring, network, existing, used.get(id) ?? []));
+    const isWeaker =
+      (spec.internal && !existing.spec.internal) || (spec.encrypted && !existing.spec.encrypted);
+    if (isWeaker || existing.spec.driver !== spec.driver) {
+      throw failedPrecondition(
+        `the swarm has a network ${spec.name} with another driver or less protection than that of the backup`,
+        {
+          help: `remove it first: skep network rm ${spec.name}`,
+        },
+      );
+    }
+    replaced.set(id, existing.id);
+  }
+  return { replaced, added, warnings };
+}
+
+/** `names` are the secrets that backups and repositories use. */
+export function planFiles(
+  restoring: Restoring,
+  services: readonly Service[],
+  kind: FileKind,
+  names: readonly string[],
+) {
+  const { view, saved, restore } = restoring;
+  const { stack } = restore.choices;
+  const [ofBackup, ofSwarm] =
+    kind === 'secret' ? [saved.secrets, view.secrets] : [saved.configs, view.configs];
+  const used = usersOf(services, kind);
+  const versions = Map.groupBy<string, StoredFile>(ofBackup.values(), ({ id }) => fileIdOf(id));
+  const replaced = new Map<string, StoredFile>();
+  const added: StoredFile[] = [];
+  const warnings: string[] = [];
+  for (const [fileId, file] of newestFiles(ofBackup)) {
+    const { name } = file.spec;
+    const isOwn = stack === '' || stackOf(file) === stack;
+    if (!isOwn && !used.has(fileId) && !names.includes(name)) continue;
+    const existing = newestNamed(ofSwarm, name);
+    if (existing === undefined || ofBackup.has(existing.id)) {
+      added.push(...(versions.get(fileId) ?? []));
+      continue;
+    }
+    const isSame = isSameContent(existing, file);
+    if (isOwn && !isSame) {
+      throw failedPrecondition(`the swarm has a ${kind} ${name} with other content than that of the backup`, {
+        help: `remove it first: skep ${kind} rm ${name}`,
+      });
+    }
+    warnings.push(...checkStandIn(restoring, file, existing, used.get(fileId) ?? []));
+    replaced.set(fileId, existing);
+    if (isSame) continue;
+    warnings.push(
+      `the stack gets the ${kind} ${name} of this swarm, whose content differs from that of the backup`,
+    );
+  }
+  return { replaced, added, warnings };
+}
+
+/** A share names an object of the old swarm, so only an admin can tell whether it suits this one. */
+export function shareOmissions({ view, saved, restore }: Restoring): readonly Omission[] {
+  return accessOf(saved.cluster)
+    .shares.filter(
+      ({ kind, name, stack }) =>
+        isSameStack(stack, restore.choices.stack) && !isShared(view, stack, kind, name),
+    )
+    .map(({ kind, name, stack }) => ({
+      what: `the share of ${kind} ${name}`,
+      reason: `a single stack brings none; its deployers need skep share add ${kind} ${name} --stack ${stack}`,
+    }));
+}

@@ -1,0 +1,176 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { accessOf } from '../../../../lib/access/accounts.ts';
+import type { StoreObject } from '../../../../lib/domain/objects.ts';
+import { STACK_LABEL } from '../../../../lib/text/labels.ts';
+import { cluster, network } from '../../api/cluster-samples.ts';
+import { MANAGER } from './backed-up-swarm.ts';
+import {
+  app,
+  GRANT,
+  host,
+  META,
+  NEW,
+  notes,
+  OLD,
+  plan,
+  repository,
+  restored,
+  swarmWith,
+  WITH_DEPLOYER,
+} from './old-swarm.ts';
+
+describe('a network, secret or config with the name of one in the backup', () => {
+  const KINDS = ['network', 'secret', 'config'] as const;
+  type Kind = (typeof KINDS)[number];
+  const objectOf = (kind: Kind, id: string, stack: string | undefined, text = 'same'): StoreObject => {
+    const spec = { name: 'bill_eu_x', labels: stack === undefined ? {} : { [STACK_LABEL]: stack } };
+    return kind === 'network' ? network(id, spec) : { kind, id, ...META, spec, data: Buffer.from(text) };
+  };
+  const oldWith = (kind: Kind, stack: string | undefined) => {
+    const items = [{ name: 'bill_eu_x', id: 'saved', target: 'x', uid: '0', gid: '0', mode: 0o444 }];
+    const uses = kind === 'network' ? { networks: ['saved'] } : { container: { [`${kind}s`]: { items } } };
+    const web = app('bill_web', [], { ...uses, labels: { [STACK_LABEL]: 'bill' } });
+    return [...OLD, host('m'), web, objectOf(kind, 'saved', stack)];
+  };
+  const restoreInto = (old: readonly StoreObject[], present: readonly StoreObject[], stack: string) =>
+    plan(old, [...present, MANAGER], { stack });
+  const forAll = (check: (kind: Kind, stack: string) => void) => {
+    for (const kind of KINDS) for (const stack of ['', 'bill']) check(kind, stack);
+  };
+
+  it("does not stand for the stack's own if it is another stack's", () =>
+    forAll((kind, stack) => {
+      const present = [...NEW, objectOf(kind, 'present', 'bill_eu')];
+      assert.throws(() => restoreInto(oldWith(kind, 'bill'), present, stack), {
+        message: `the ${kind} bill_eu_x belongs to stack bill in the backup, but to stack bill_eu in this swarm`,
+      });
+    }));
+
+  it('stands for an external one only with a share, if it has another owner and the swarm has deployers', () =>
+    forAll((kind, stack) => {
+      const [old, other] = [oldWith(kind, undefined), objectOf(kind, 'present', 'zed')];
+      assert.throws(() => restoreInto(old, [...WITH_DEPLOYER, other], stack), {
+        help: new RegExp(`skep share add ${kind} bill_eu_x --stack bill`),
+      });
+      const shares = [{ kind, name: 'bill_eu_x', stack: 'bill', createdAtMs: 0 }];
+      const sharing = cluster({ id: 'new', access: { ...accessOf(undefined), grants: [GRANT], shares } });
+      assert.doesNotMatch(notes(restoreInto(old, [sharing, ...NEW.slice(1), other], stack)), /belongs to/);
+      assert.match(notes(restoreInto(old, [...NEW, other], stack)), /but to stack zed in this swarm/);
+    }));
+
+  it('stands for one of the same owner, and so does one that an admin has prepared', () =>
+    forAll((kind, stack) => {
+      for (const [saved, own] of [
+        ['bill', 'bill'],
+        [undefined, undefined],
+        ['bill', undefined],
+        [undefined, 'bill'],
+      ]) {
+        const result = restoreInto(
+          oldWith(kind, saved),
+          [...WITH_DEPLOYER, objectOf(kind, 'present', own)],
+          stack,
+        );
+        assert.match(JSON.stringify(restored(result, 'service')), /"present"/);
+      }
+    }));
+
+  it('needs a share for a stack with a deployer, if only its owner has the same name', () => {
+    const deploying = (stack: string) => [
+      swarmWith([{ ...GRANT, right: { role: 'deployer', stack } }]),
+      ...NEW.slice(1),
+    ];
+    for (const [kind, owner] of [
+      ['secret', undefined],
+      ['secret', 'core'],
+      ['network', 'core'],
+    ] as const) {
+      const [old, other] = [oldWith(kind, owner), objectOf(kind, 'present', owner, 'other')];
+      assert.throws(() => restoreInto(old, [...deploying('bill'), other], 'bill'), {
+        help: /skep share add/,
+      });
+      restoreInto(old, [...deploying('shop'), other], 'bill');
+    }
+  });
+
+  it('is not a prepared network if strangers use it', () => {
+    const user = app('zed_db', [], { networks: ['present'], labels: { [STACK_LABEL]: 'zed' } });
+    const [old, present] = [oldWith('network', 'bill'), [objectOf('network', 'present', undefined), user]];
+    assert.throws(() => restoreInto(old, [...WITH_DEPLOYER, ...present], 'bill'), /zed_db/);
+    assert.match(notes(restoreInto(old, [...NEW, ...present], 'bill')), /zed_db/);
+    const restoredBefore = app('zed_db', [], { networks: ['saved'], labels: user.spec.labels });
+    restoreInto([...old, restoredBefore], [...WITH_DEPLOYER, ...present], 'bill');
+  });
+
+  it("does not give a stack the operators' secret in place of a third stack's", () => {
+    const present = [...WITH_DEPLOYER, objectOf('secret', 'present', undefined, 'other')];
+    assert.throws(() => restoreInto(oldWith('secret', 'core'), present, 'bill'), { help: /skep share add/ });
+  });
+});
+
+describe('a stack that is restored alone', () => {
+  const web = app('bill_web', [], { labels: { [STACK_LABEL]: 'bill' } });
+
+  it('is refused beside a stack whose name differs only in case', () => {
+    for (const other of [app('Bill_db', [], { labels: { [STACK_LABEL]: 'Bill' } }), repository('Bill')])
+      assert.throws(
+        () => plan([...OLD, host('m'), web], [...NEW, MANAGER, other], { stack: 'bill' }),
+        /stack Bill/,
+      );
+  });
+
+  it("says that the swarm's repository stays", () => {
+    const present = [...NEW, MANAGER, { ...repository('bill'), id: 'other' }];
+    const text = notes(plan([...OLD, host('m'), web, repository('bill')], present, { stack: 'bill' }));
+    assert.match(text, /repository of stack bill: this swarm has its own/);
+  });
+
+  it('brings no uploaded certificate that would replace those of other sites', () => {
+    const labels = {
+      ...web.spec.labels,
+      'traefik.enable': 'true',
+      'traefik.http.routers.a.rule': 'Host(`bill.example.com`)',
+      'traefik.http.services.a.loadbalancer.server.port': '80',
+    };
+    const certificate = (id: string, name: string, source: 'own' | 'acme') =>
+      ({
+        kind: 'certificate',
+        id,
+        ...META,
+        names: [name],
+        source,
+        chainPem: 'c',
+        keyPem: 'k',
+        notBeforeMs: 0,
+        notAfterMs: 1,
+      }) as const;
+    const old = [
+      ...OLD,
+      host('m'),
+      app('bill_web', [], { labels }),
+      certificate('wide', '*.example.com', 'own'),
+    ];
+    const beside = (name: string) =>
+      plan(old, [...NEW, MANAGER, certificate('other', name, 'acme')], { stack: 'bill' });
+    assert.deepEqual(restored(beside('zed.example.com'), 'certificate'), []);
+    assert.match(notes(beside('zed.example.com')), /would replace that of zed.example.com/);
+    for (const name of ['zed.example.org', 'bill.example.com'])
+      assert.equal(restored(beside(name), 'certificate').length, 1);
+  });
+
+  it('names the shares that it leaves out, unless the swarm has them', () => {
+    const sharesOf = (id: string, ...names: readonly string[]) => {
+      const shares = names.map((name) => ({ kind: 'port', name, stack: 'bill', createdAtMs: 0 }) as const);
+      return cluster({ id, access: { ...accessOf(undefined), shares } });
+    };
+    const old = [
+      sharesOf('old', '25', '53'),
+      host('m'),
+      app('bill_web', [], { labels: { [STACK_LABEL]: 'bill' } }),
+    ];
+    const text = notes(plan(old, [sharesOf('new', '53'), MANAGER], { stack: 'bill' }));
+    assert.match(text, /skep share add port 25 --stack bill/);
+    assert.doesNotMatch(text, /port 53/);
+  });
+});
