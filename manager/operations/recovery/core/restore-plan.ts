@@ -42,7 +42,7 @@ import { describeSuspended, requireNoOtherRehearsal, withRehearsal } from './reh
 import { lostRecord, newNodeOf, planData, type RestoredData, type Restoring } from './restored-data.ts';
 import { withSavedLimits } from './restored-limits.ts';
 import { isSameRecord, planOwners } from './restored-owners.ts';
-import { shareOmissions } from './restored-references.ts';
+import { planShares } from './restored-references.ts';
 import { planServices } from './restored-services.ts';
 import {
   requireProtection,
@@ -369,7 +369,7 @@ export function planRestore(restoring: Restoring, context: DecisionContext): Pla
           ...serviceOmissions(saved, data.services),
           ...omissions,
           ...settings.omissions,
-          ...shareOmissions(restoring),
+          ...planShares(restoring, data),
         ],
         ...(isWhole ? unusedVolumes(saved, data.mounted) : []),
       ],

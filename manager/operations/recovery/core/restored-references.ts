@@ -8,6 +8,7 @@ import type {
   Secret,
   Service,
   ServiceSpec,
+  Share,
 } from '../../../../lib/domain/objects.ts';
 import { ensureError, failedPrecondition } from '../../../../lib/errors.ts';
 import { addValue, type Multimap, shortList } from '../../../../lib/lists.ts';
@@ -21,7 +22,7 @@ import { createNetworkRule } from '../../../rules/networks/network-rules.ts';
 import { isSameStack, isShared } from '../../../rules/owners/places.ts';
 import type { Ownership } from '../../../rules/owners/records.ts';
 import type { DecisionContext, StoreView } from '../../../store/store.ts';
-import type { Restoring } from './restored-data.ts';
+import type { RestoredData, Restoring } from './restored-data.ts';
 import { describeConflict, isSameOwner, meetsDeployers } from './restored-owners.ts';
 
 export type StoredFile = Secret | Config;
@@ -190,15 +191,36 @@ export function planFiles(
   return { replaced, added, warnings };
 }
 
-/** A share names an object of the old swarm, so only an admin can tell whether it suits this one. */
-export function shareOmissions({ view, saved, restore }: Restoring): readonly Omission[] {
-  return accessOf(saved.cluster)
-    .shares.filter(
-      ({ kind, name, stack }) =>
-        isSameStack(stack, restore.choices.stack) && !isShared(view, stack, kind, name),
-    )
-    .map(({ kind, name, stack }) => ({
-      what: `the share of ${kind} ${name}`,
-      reason: `a single stack brings none; its deployers need skep share add ${kind} ${name} --stack ${stack}`,
-    }));
+function usesShared(
+  { saved }: Restoring,
+  { services, mounted }: RestoredData,
+  { kind, name }: Share,
+): boolean {
+  if (kind === 'volume') return mounted.some((volume) => volume.name === name);
+  if (kind !== 'network' && kind !== 'secret' && kind !== 'config') return false;
+  const objects = { network: saved.networks, secret: saved.secrets, config: saved.configs }[kind];
+  const used = usersOf(services, kind);
+  return [...objects.values()].some(({ id, spec }) => isSameName(spec.name, name) && used.has(fileIdOf(id)));
+}
+
+/**
+ * Returns the shares of a single stack that this swarm lacks. Only an admin can tell whether they suit another swarm.
+ * Throws if the services would give a deployer what an admin of this one has taken away.
+ */
+export function planShares(restoring: Restoring, data: RestoredData): readonly Omission[] {
+  const { view, saved, restore } = restoring;
+  const missing = accessOf(saved.cluster).shares.filter(
+    ({ kind, name, stack }) =>
+      isSameStack(stack, restore.choices.stack) && !isShared(view, stack, kind, name),
+  );
+  return missing.map((share) => {
+    const what = `the share of ${share.kind} ${share.name}`;
+    const command = `skep share add ${share.kind} ${share.name} --stack ${share.stack}`;
+    const hasEnded = view.cluster?.id === saved.cluster?.id;
+    if (hasEnded && meetsDeployers(restoring, share.stack) && usesShared(restoring, data, share))
+      throw failedPrecondition(`${what} has ended, and the restored services need it`, {
+        help: `first run ${command}`,
+      });
+    return { what, reason: `a single stack brings none; its deployers need ${command}` };
+  });
 }

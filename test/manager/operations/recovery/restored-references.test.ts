@@ -94,6 +94,22 @@ describe('a network, secret or config with the name of one in the backup', () =>
     }
   });
 
+  it('is not used again by a stack with a deployer after an admin has ended its share', () => {
+    for (const kind of KINDS) {
+      const share = { kind, name: 'bill_eu_x', stack: 'bill', createdAtMs: 0 };
+      const swarm = (stack: string, shares: (typeof share)[]) => {
+        const grants = [{ ...GRANT, right: { ...GRANT.right, stack } }];
+        return cluster({ id: 'old', access: { ...accessOf(undefined), grants, shares } });
+      };
+      const old = [...oldWith(kind, 'core').slice(1), swarm('bill', [share])];
+      const into = (present: StoreObject) =>
+        restoreInto(old, [present, objectOf(kind, 'saved', 'core')], 'bill');
+      assert.throws(() => into(swarm('bill', [])), { message: /has ended/, help: /skep share add/ });
+      into(swarm('bill', [share]));
+      into(swarm('shop', []));
+    }
+  });
+
   it('is not a prepared network if strangers use it', () => {
     const user = app('zed_db', [], { networks: ['present'], labels: { [STACK_LABEL]: 'zed' } });
     const [old, present] = [oldWith('network', 'bill'), [objectOf('network', 'present', undefined), user]];
