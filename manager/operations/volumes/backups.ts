@@ -8,7 +8,7 @@ import type { ServerStreamMethod } from '../../../proto/method.ts';
 import { volumeCopiesMethods } from '../../../proto/services.ts';
 import { endBackupRun } from '../../orchestrator/volume-backups.ts';
 import { type BackupPlan, planBackup } from '../../rules/volumes/backup-rules.ts';
-import { requireNodeOfVolume } from '../../rules/volumes/volume-holds.ts';
+import { haveUsersStarted, requireNodeOfVolume } from '../../rules/volumes/volume-holds.ts';
 import { storeResult } from '../../store/store-result.ts';
 import { callNode, type NodeCallOptions, resultOf, withRetries } from '../call-node.ts';
 import { type Job, startRunner, whileWanted } from '../runner.ts';
@@ -126,8 +126,11 @@ async function acrossRestart(
     return await save();
   } catch (thrown) {
     if (signal.aborted || !hasCode(thrown, 'UNAVAILABLE') || isReady()) throw thrown;
-    if (!(await until(clock, isReady, { watch: store.watch, timeoutMs: RESTART_WAIT_MS, signal })))
-      throw thrown;
+    const limits = { watch: store.watch, timeoutMs: RESTART_WAIT_MS, signal };
+    if (!(await until(clock, isReady, limits))) throw thrown;
+    // A program that is just starting cannot run the command, and may miss its stop signal.
+    await until(clock, () => haveUsersStarted(store.view(), order.storage.volume), limits);
+    if (signal.aborted) throw thrown;
     // A restore may have given the volume another node by now.
     if (requireNodeOfVolume(store.view(), order.storage.volume).id !== nodeId) throw thrown;
     return save();

@@ -13,10 +13,11 @@ import { isJob } from '../../../lib/services/service-mode.ts';
 import { volumeMounts } from '../../../lib/services/volume-mounts.ts';
 import type { StoreView } from '../../store/store.ts';
 import { mirrorStopReason } from '../mirrors/mirror-state.ts';
+import { serviceStatus } from '../services/service-status.ts';
 import { isSwarmBackupRunning } from '../swarm/recovery.ts';
 import { nodeVolumeOf, volumeLabel } from './node-volumes.ts';
 import { holdersOf, waysOut, whyLost } from './volume-places.ts';
-import { tasksMounting } from './volume-users.ts';
+import { servicesMounting, tasksMounting } from './volume-users.ts';
 
 /*
  * A hold keeps the services of a volume stopped while the volume is saved or restored. The hold is stored in the
@@ -159,6 +160,13 @@ function servicesUsing(view: StoreView, id: string): readonly Service[] {
 
 export function serviceUsingVolume(view: StoreView, name: string): string | undefined {
   return servicesUsing(view, name)[0]?.spec.name;
+}
+
+/** Reports whether the services that mount the volume have all their tasks. */
+export function haveUsersStarted(view: StoreView, id: string): boolean {
+  return servicesMounting(view, view.volumes.get(id)?.spec.name ?? id)
+    .map((service) => serviceStatus(view, service))
+    .every(({ running, desired }) => running >= desired);
 }
 
 /** Returns a job that is running on the volume. Backups and moves wait for it, because it must not be interrupted. */
