@@ -134,12 +134,12 @@ export async function takeOver(store: Store, clock: Clock): Promise<void> {
 function storeSettings(view: StoreView, restore: SwarmRestore, plan: Plan): readonly Change[] {
   const lost = plan.volumes.find((placed) => !hasArrived(view, placed));
   if (lost !== undefined) throw failedPrecondition(`volume ${lost.part.name} has vanished from its new node`);
-  const [cluster, ...nodes] = plan.settings;
+  const [cluster, ...others] = plan.settings;
   const next = withRecovery(cluster, {
     ...recoveryOf({ cluster }),
     restore: { ...restore, phase: 'objects', hasSettings: true },
   });
-  return restoringChanges(view, [next, ...nodes], new Set());
+  return restoringChanges(view, [next, ...others], new Set());
 }
 
 async function storeObjects({ store }: StorageContext, id: string, groups: Plan['groups']): Promise<void> {

@@ -1,18 +1,22 @@
 // A restored swarm leaves alone what the old one may still do, until the user says that it replaces it.
 
-import type { Change, Recovery, Rehearsal, StoreObject } from '../../../../lib/domain/objects.ts';
+import type { Change, Recovery, Rehearsal, Repository, StoreObject } from '../../../../lib/domain/objects.ts';
 import { failedPrecondition } from '../../../../lib/errors.ts';
 import { withSuspension } from '../../../../lib/schedules/runs.ts';
+import { stackOf } from '../../../../lib/text/labels.ts';
 import { counted } from '../../../../lib/text/units.ts';
 import { withNextTime } from '../../../orchestrator/volume-backups.ts';
+import { isSameStack } from '../../../rules/owners/places.ts';
 import {
   changeRecovery,
   isStorageSuspended,
+  isSuspended,
   recoveryOf,
   withRecovery,
 } from '../../../rules/swarm/recovery.ts';
 import type { ObjectTables } from '../../../store/core/indexes.ts';
 import { requireCluster, type StoreView } from '../../../store/store.ts';
+import type { RestoredData, Restoring } from './restored-data.ts';
 
 /** So many services always fit in one transaction. */
 const MAX_RESUMED_AT_ONCE = 4;
@@ -81,13 +85,49 @@ export function requireNoOtherRehearsal(
   );
 }
 
+function repositoryWith(repository: Repository, suspended: boolean): Repository {
+  return { ...repository, spec: { ...repository.spec, suspended } };
+}
+
+/**
+ * Suspends every repository that could deploy over a restored stack. The take-over resumes only those of the backup,
+ * because another one may have a different application.
+ */
+export function planRepositories({ view, saved, restore }: Restoring, { services }: RestoredData) {
+  const { stack } = restore.choices;
+  const ofSwarm = [...view.repositories.values()];
+  const followed = [...saved.repositories.values()].filter(({ spec }) => stack === '' || spec.name === stack);
+  const isTaken = ({ id, spec }: Repository) =>
+    ofSwarm.some((own) => own.id !== id && own.spec.name === spec.name);
+  const restored = followed.filter((one) => !isTaken(one));
+  const active = ofSwarm.filter(({ spec }) => !spec.suspended);
+  const known = active.filter(({ id }) => restored.some((one) => one.id === id));
+  const unknown = active.filter(
+    (own) => !known.includes(own) && services.some((service) => isSameStack(own.spec.name, stackOf(service))),
+  );
+  const addedActive = restored.filter(
+    ({ id, spec }) => !view.repositories.has(id) && (!spec.suspended || isSuspended(saved, id)),
+  );
+  return {
+    restored: restored.map((one) => repositoryWith(one, true)),
+    changed: [...known, ...unknown].map((one) => repositoryWith(one, true)),
+    resumedIds: [...known, ...addedActive].map(({ id }) => id),
+    omissions: followed.filter(isTaken).map(({ spec }) => ({
+      what: `the repository of stack ${spec.name}`,
+      reason: 'this swarm has its own',
+    })),
+    warnings: unknown.map(
+      ({ spec }) =>
+        `this swarm's repository of stack ${spec.name} is suspended; skep gitops resume ${spec.name} lets it deploy over the restored services`,
+    ),
+  };
+}
+
 function resumed(view: StoreView, id: string, nowMs: number): readonly StoreObject[] {
   const service = view.services.get(id);
   if (service?.runs?.suspended === true) return [withSuspension(service, false, nowMs)];
   const repository = view.repositories.get(id);
-  return repository?.spec.suspended === true
-    ? [{ ...repository, spec: { ...repository.spec, suspended: false } }]
-    : [];
+  return repository?.spec.suspended === true ? [repositoryWith(repository, false)] : [];
 }
 
 /** Returns the next changes that end the rehearsal; none once it has ended. Backups begin at their next time. */

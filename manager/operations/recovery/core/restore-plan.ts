@@ -26,7 +26,7 @@ import { transactionCodec } from '../../../../proto/messages.ts';
 import { checkedChanges } from '../../../rules/check/check-write.ts';
 import { isSameStack } from '../../../rules/owners/places.ts';
 import { constraintWarnings } from '../../../rules/services/service-checks.ts';
-import { isSuspended, recoveryOf, withRecovery } from '../../../rules/swarm/recovery.ts';
+import { recoveryOf, withRecovery } from '../../../rules/swarm/recovery.ts';
 import { setBackupKeyRule } from '../../../rules/volumes/backup-access.ts';
 import { backupFor } from '../../../rules/volumes/node-volumes.ts';
 import { whyLost } from '../../../rules/volumes/volume-places.ts';
@@ -38,7 +38,7 @@ import { MAX_CHANGES_PER_ENTRY, MAX_ENTRY_BYTES } from '../../../store/core/pend
 import { type DecisionContext, requireCluster, type StoreView } from '../../../store/store.ts';
 import { nameOfImage, serviceOmissions, servicesOfUsers, unusedVolumes } from './coverage.ts';
 import { oldNodesOf, withLabelsOf } from './node-map.ts';
-import { describeSuspended, requireNoOtherRehearsal, withRehearsal } from './rehearsal.ts';
+import { describeSuspended, planRepositories, requireNoOtherRehearsal, withRehearsal } from './rehearsal.ts';
 import { lostRecord, newNodeOf, planData, type RestoredData, type Restoring } from './restored-data.ts';
 import { withSavedLimits } from './restored-limits.ts';
 import { isSameRecord, planOwners } from './restored-owners.ts';
@@ -54,8 +54,8 @@ import {
 export interface Plan extends Pick<RestoredData, 'volumes' | 'images'> {
   /** The IDs of the new nodes by those of the old ones. */
   readonly nodeIds: Readonly<Record<string, string>>;
-  /** The swarm with its new settings and the rehearsal, and the nodes that get labels. */
-  readonly settings: readonly [Cluster, ...Node[]];
+  /** The swarm with its new settings and the rehearsal, the nodes that get labels, and the repositories to suspend. */
+  readonly settings: readonly [Cluster, ...(Node | Repository)[]];
   /** Everything else, in the order in which it is stored. Each group needs one transaction. */
   readonly groups: readonly (readonly StoreObject[])[];
   readonly shown: Omit<RestorePlan, 'backup' | 'restoreId'>;
@@ -254,9 +254,6 @@ function planOthers(restoring: Restoring, data: RestoredData) {
   const { stack } = restore.choices;
   const isWanted = (name: string): boolean => stack === '' || name === stack;
   const { backups, omissions } = backupsToRestore(restoring, data);
-  const followed = [...saved.repositories.values()].filter(({ spec }) => isWanted(spec.name));
-  const isTaken = ({ id, spec }: Repository) =>
-    [...view.repositories.values()].some((own) => own.id !== id && own.spec.name === spec.name);
   const ofSites = certificatesToRestore(restoring, data);
   const stacks = [...saved.stacks.values()]
     .filter(
@@ -271,17 +268,9 @@ function planOthers(restoring: Restoring, data: RestoredData) {
     .map((record) => lostRecord(saved, record));
   return {
     backups,
-    repositories: followed.filter((one) => !isTaken(one)),
     stacks,
     unmounted,
-    omissions: [
-      ...omissions,
-      ...ofSites.omissions,
-      ...followed.filter(isTaken).map(({ spec }) => ({
-        what: `the repository of stack ${spec.name}`,
-        reason: 'this swarm has its own, which goes on deploying the stack',
-      })),
-    ],
+    omissions: [...omissions, ...ofSites.omissions],
     certificates: ofSites.certificates,
   };
 }
@@ -295,20 +284,37 @@ function keyWarnings({ view, restore }: Restoring, next: Cluster): readonly stri
     : ["this swarm gets the old swarm's key for backups, which those of the stack's volumes need"];
 }
 
-function suspended(repository: Repository): Repository {
-  return { ...repository, spec: { ...repository.spec, suspended: true } };
+function relabelledNodes(view: StoreView, { nodes }: RestoredData): readonly Node[] {
+  return [...new Map([...nodes.values()].map((node) => [node.id, node])).values()].filter(
+    ({ id, spec }) => !isSameData(spec, view.nodes.get(id)?.spec),
+  );
+}
+
+function dataOmissions({ saved, contents, restore }: Restoring, data: RestoredData): readonly Omission[] {
+  const isWhole = restore.choices.stack === '';
+  const uncopied = contents.missing.filter(
+    ({ volume }) => isWhole || volume === undefined || data.mounted.some(({ name }) => name === volume),
+  );
+  return [
+    ...uncopied.map(({ what, reason }) => ({ what, reason: `it was not copied: ${reason}` })),
+    ...data.omissions,
+    ...serviceOmissions(saved, data.services),
+    ...(isWhole ? unusedVolumes(saved, data.mounted) : []),
+  ];
 }
 
 /** Throws if the restore would change what the swarm has, or bring back less than the user expects. */
 export function planRestore(restoring: Restoring, context: DecisionContext): Plan {
-  const { view, saved, contents, restore } = restoring;
+  const { view, saved, restore } = restoring;
   const isWhole = restore.choices.stack === '';
   requireRoom(restoring);
   const data = withLabels(restoring, planData(restoring));
-  const { backups, repositories, stacks, unmounted, certificates, omissions } = planOthers(restoring, data);
+  const { backups, stacks, unmounted, certificates, omissions } = planOthers(restoring, data);
+  const repositories = planRepositories(restoring, data);
   const ownership = planOwners(restoring, data, context.nowMs);
-  const secretNames = [...backups, ...repositories].map(({ spec }) => spec.secret);
+  const secretNames = [...backups, ...repositories.restored].map(({ spec }) => spec.secret);
   const planned = planServices(restoring, data, secretNames, context);
+  const unshared = planShares(restoring, data);
   const services = planned.services.map(({ service }) => service);
   const ids = new Set(services.map(({ id }) => id));
   const missing = services.filter(({ id }) => !view.services.has(id));
@@ -322,22 +328,19 @@ export function planRestore(restoring: Restoring, context: DecisionContext): Pla
     volumes: backups.map(({ spec }) => spec.volume),
     ids: [
       ...planned.suspendedIds,
-      ...repositories.filter(({ id, spec }) => !spec.suspended || isSuspended(saved, id)).map(({ id }) => id),
+      ...repositories.resumedIds,
       ...certificates
         .filter(({ id, source }) => source === 'acme' && !view.certificates.has(id))
         .map(({ id }) => id),
     ],
   });
   if (!isWhole && restore.choices.takesOver) {
-    const ownIds = [...services, ...repositories, ...certificates].map(({ id }) => id);
+    const ownIds = [...services, ...repositories.restored, ...certificates].map(({ id }) => id);
     requireNoOtherRehearsal(view, restore.choices.stack, {
       ids: ownIds,
       volumes: settings.rehearsal.volumes,
     });
   }
-  const relabelled = [...new Map([...data.nodes.values()].map((node) => [node.id, node])).values()].filter(
-    ({ id, spec }) => !isSameData(spec, view.nodes.get(id)?.spec),
-  );
   const first = [
     ...planned.needed,
     ...data.records,
@@ -346,12 +349,12 @@ export function planRestore(restoring: Restoring, context: DecisionContext): Pla
     ...ownership.owners,
     ...certificates,
     ...backups,
-    ...repositories.map(suspended),
+    ...repositories.restored,
   ];
-  const lacks = ({ volume }: (typeof contents.missing)[number]) =>
-    isWhole || volume === undefined || data.mounted.some(({ name }) => name === volume);
   return {
-    ...{ volumes: data.volumes, images: data.images, settings: [settings.cluster, ...relabelled] },
+    volumes: data.volumes,
+    images: data.images,
+    settings: [settings.cluster, ...relabelledNodes(view, data), ...repositories.changed],
     nodeIds: Object.fromEntries([...data.nodes].map(([old, node]) => [old.id, node.id])),
     groups: [
       ...first.map((object) => [object]),
@@ -361,23 +364,18 @@ export function planRestore(restoring: Restoring, context: DecisionContext): Pla
     shown: {
       ...shownData(data),
       omissions: [
-        ...contents.missing
-          .filter(lacks)
-          .map(({ what, reason }) => ({ what, reason: `it was not copied: ${reason}` })),
-        ...[
-          ...data.omissions,
-          ...serviceOmissions(saved, data.services),
-          ...omissions,
-          ...settings.omissions,
-          ...planShares(restoring, data),
-        ],
-        ...(isWhole ? unusedVolumes(saved, data.mounted) : []),
+        ...dataOmissions(restoring, data),
+        ...omissions,
+        ...repositories.omissions,
+        ...settings.omissions,
+        ...unshared,
       ],
       warnings: [
         ...keyWarnings(restoring, settings.cluster),
         ...data.warnings,
         ...ownership.warnings,
         ...planned.warnings,
+        ...repositories.warnings,
         ...labelWarnings(view, proxyFactsOf(view, puts), routesOf(view)),
         ...placementWarnings(view, data, services),
       ],

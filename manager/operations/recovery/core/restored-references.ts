@@ -51,17 +51,24 @@ function ownershipOf(object: Referenced): Ownership {
   return stack === undefined ? {} : { stack };
 }
 
+function removeFirst(kind: Referenced['kind'], name: string): string {
+  return `remove it first: skep ${kind} rm ${name}`;
+}
+
+function orShare(kind: Referenced['kind'], name: string, stack: string): string {
+  return `or share it: skep share add ${kind} ${name} --stack ${stack}`;
+}
+
 /** An admin may have prepared the network of a stack, but not for services that the backup does not know. */
-function checkPrepared(restoring: Restoring, { id, spec }: Network): readonly string[] {
-  const { view, saved } = restoring;
+function requireNoStrangers({ view, saved }: Restoring, { id, spec }: Network, stack: string): void {
   const others = [...view.services.values()].filter((service) => !saved.services.has(service.id));
-  const names = usersOf(others, 'network')
-    .get(id)
-    ?.map((service) => service.spec.name);
-  if (names === undefined) return [];
-  const text = `the network ${spec.name} of this swarm is also used by ${shortList([...new Set(names)])}`;
-  if (!meetsDeployers(restoring)) return [text];
-  throw failedPrecondition(text, { help: `remove it first: skep network rm ${spec.name}` });
+  const strangers = usersOf(others, 'network').get(id);
+  if (strangers === undefined || isShared(view, stack, 'network', spec.name)) return;
+  const names = new Set(strangers.map((service) => service.spec.name));
+  throw failedPrecondition(
+    `the network ${spec.name} of this swarm is also used by ${shortList([...names])}`,
+    { help: `${removeFirst('network', spec.name)}; ${orShare('network', spec.name, stack)}` },
+  );
 }
 
 /** Reports whether an object with the same owner and name leads to more than that of the backup did. */
@@ -87,12 +94,13 @@ function checkStandIn(
   const text = hasSameOwner
     ? `the ${kind} ${spec.name} of this swarm is not that of the backup`
     : describeConflict(`${kind} ${spec.name}`, old, own);
-  const remove = `remove it first: skep ${kind} rm ${spec.name}`;
+  const remove = removeFirst(kind, spec.name);
   const chosen = restore.choices.stack;
   if (old.stack !== undefined && (chosen === '' || isSameStack(old.stack, chosen))) {
-    if (own.stack === undefined) return present.kind === 'network' ? checkPrepared(restoring, present) : [];
-    if (hasSameOwner) return [];
-    throw failedPrecondition(text, { help: remove });
+    if (own.stack !== undefined && !hasSameOwner) throw failedPrecondition(text, { help: remove });
+    if (own.stack === undefined && present.kind === 'network')
+      requireNoStrangers(restoring, present, old.stack);
+    return [];
   }
   if (hasSameOwner && !givesMore(restored, present)) return [];
   const unshared = (users.length === 0 ? [chosen] : users.map((service) => stackOf(service) ?? '')).filter(
@@ -102,8 +110,9 @@ function checkStandIn(
   const refused = unshared.find((stack) => meetsDeployers(restoring, hasSameOwner ? stack : undefined));
   if (refused === undefined)
     return hasSameOwner || unshared.length === 0 ? [] : [`${text}; the restored services get that one`];
-  const share = refused === '' ? '' : `; or share it: skep share add ${kind} ${spec.name} --stack ${refused}`;
-  throw failedPrecondition(text, { help: remove + share });
+  throw failedPrecondition(text, {
+    help: refused === '' ? remove : `${remove}; ${orShare(kind, spec.name, refused)}`,
+  });
 }
 
 function newNetwork(view: StoreView, context: DecisionContext, spec: Network['spec']): Network {
@@ -140,9 +149,7 @@ export function planNetworks(restoring: Restoring, services: readonly Service[],
     if (isWeaker || existing.spec.driver !== spec.driver) {
       throw failedPrecondition(
         `the swarm has a network ${spec.name} with another driver or less protection than that of the backup`,
-        {
-          help: `remove it first: skep network rm ${spec.name}`,
-        },
+        { help: removeFirst('network', spec.name) },
       );
     }
     replaced.set(id, existing.id);
@@ -178,7 +185,7 @@ export function planFiles(
     const isSame = isSameContent(existing, file);
     if (isOwn && !isSame) {
       throw failedPrecondition(`the swarm has a ${kind} ${name} with other content than that of the backup`, {
-        help: `remove it first: skep ${kind} rm ${name}`,
+        help: removeFirst(kind, name),
       });
     }
     warnings.push(...checkStandIn(restoring, file, existing, used.get(fileId) ?? []));

@@ -73,7 +73,10 @@ describe('the nodes of a restore', () => {
       app('db', [], { constraints: ['node.hostname == a', 'node.labels.db==yes'] }),
     ];
     const planned = plan(old, [...NEW, labelled('x', { zone: '2' })]);
-    assert.deepEqual(planned.settings[1]?.spec.labels, { db: 'yes', zone: '2' });
+    assert.deepEqual(planned.settings.find((one) => one.kind === 'node')?.spec.labels, {
+      db: 'yes',
+      zone: '2',
+    });
     assert.deepEqual(restoredService(planned, 'db').spec.task.placement.constraints, [
       'node.hostname == x',
       'node.labels.db==yes',

@@ -113,8 +113,12 @@ describe('a network, secret or config with the name of one in the backup', () =>
   it('is not a prepared network if strangers use it', () => {
     const user = app('zed_db', [], { networks: ['present'], labels: { [STACK_LABEL]: 'zed' } });
     const [old, present] = [oldWith('network', 'bill'), [objectOf('network', 'present', undefined), user]];
-    assert.throws(() => restoreInto(old, [...WITH_DEPLOYER, ...present], 'bill'), /zed_db/);
-    assert.match(notes(restoreInto(old, [...NEW, ...present], 'bill')), /zed_db/);
+    const refusal = { message: /zed_db/, help: /skep share add network bill_eu_x --stack bill/ };
+    for (const swarm of [NEW, WITH_DEPLOYER])
+      assert.throws(() => restoreInto(old, [...swarm, ...present], 'bill'), refusal);
+    const shares = [{ kind: 'network', name: 'bill_eu_x', stack: 'bill', createdAtMs: 0 }] as const;
+    const sharing = cluster({ id: 'new', access: { ...accessOf(undefined), shares } });
+    restoreInto(old, [sharing, ...NEW.slice(1), ...present], 'bill');
     const restoredBefore = app('zed_db', [], { networks: ['saved'], labels: user.spec.labels });
     restoreInto([...old, restoredBefore], [...WITH_DEPLOYER, ...present], 'bill');
   });
@@ -134,12 +138,6 @@ describe('a stack that is restored alone', () => {
         () => plan([...OLD, host('m'), web], [...NEW, MANAGER, other], { stack: 'bill' }),
         /stack Bill/,
       );
-  });
-
-  it("says that the swarm's repository stays", () => {
-    const present = [...NEW, MANAGER, { ...repository('bill'), id: 'other' }];
-    const text = notes(plan([...OLD, host('m'), web, repository('bill')], present, { stack: 'bill' }));
-    assert.match(text, /repository of stack bill: this swarm has its own/);
   });
 
   it('brings no uploaded certificate that would replace those of other sites', () => {
