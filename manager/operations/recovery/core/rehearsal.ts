@@ -21,8 +21,12 @@ import type { RestoredData, Restoring } from './restored-data.ts';
 /** So many services always fit in one transaction. */
 const MAX_RESUMED_AT_ONCE = 4;
 
-/** Adds to the rehearsal of the swarm, or begins one. */
-export function withRehearsal(recovery: Recovery, added: Rehearsal): Recovery {
+/** Adds to the rehearsal of the swarm, or begins one. Its take-over will leave `heldIds` suspended. */
+export function withRehearsal(
+  recovery: Recovery,
+  added: Rehearsal,
+  heldIds: readonly string[] = [],
+): Recovery {
   const { rehearsal = added } = recovery;
   const both = (list: 'storages' | 'volumes' | 'ids') => [...new Set([...rehearsal[list], ...added[list]])];
   const isWhole = rehearsal.isWhole || added.isWhole;
@@ -31,11 +35,10 @@ export function withRehearsal(recovery: Recovery, added: Rehearsal): Recovery {
     isWhole,
     storages: both('storages'),
     volumes: both('volumes'),
-    ids: both('ids'),
+    ids: both('ids').filter((id) => !heldIds.includes(id)),
   };
-  return !isWhole && merged.storages.length + merged.ids.length === 0
-    ? recovery
-    : { ...recovery, rehearsal: merged };
+  const { rehearsal: _, ...rest } = recovery;
+  return !isWhole && merged.storages.length + merged.ids.length === 0 ? rest : { ...rest, rehearsal: merged };
 }
 
 /** Returns what a rehearsal has suspended among these objects: `2 schedules`. */
@@ -100,7 +103,7 @@ export function planRepositories({ view, saved, restore }: Restoring, { services
   const isTaken = ({ id, spec }: Repository) =>
     ofSwarm.some((own) => own.id !== id && own.spec.name === spec.name);
   const restored = followed.filter((one) => !isTaken(one));
-  const active = ofSwarm.filter(({ spec }) => !spec.suspended);
+  const active = ofSwarm.filter(({ id, spec }) => !spec.suspended || isSuspended(view, id));
   const known = active.filter(({ id }) => restored.some((one) => one.id === id));
   const unknown = active.filter(
     (own) => !known.includes(own) && services.some((service) => isSameStack(own.spec.name, stackOf(service))),
@@ -112,6 +115,7 @@ export function planRepositories({ view, saved, restore }: Restoring, { services
     restored: restored.map((one) => repositoryWith(one, true)),
     changed: [...known, ...unknown].map((one) => repositoryWith(one, true)),
     resumedIds: [...known, ...addedActive].map(({ id }) => id),
+    heldIds: unknown.map(({ id }) => id),
     omissions: followed.filter(isTaken).map(({ spec }) => ({
       what: `the repository of stack ${spec.name}`,
       reason: 'this swarm has its own',

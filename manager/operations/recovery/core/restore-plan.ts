@@ -61,18 +61,26 @@ export interface Plan extends Pick<RestoredData, 'volumes' | 'images'> {
   readonly shown: Omit<RestorePlan, 'backup' | 'restoreId'>;
 }
 
-function requireRoom({ view, saved, restore }: Restoring): void {
+function requireNoTwin({ view, restore }: Restoring): void {
   const { stack } = restore.choices;
-  const twin = [
-    ...[...view.services.values()].map(stackOf),
-    ...[...view.stacks.values()].map(({ name }) => name),
-    ...[...view.repositories.values()].map(({ spec }) => spec.name),
-  ].find((name) => name !== stack && isSameStack(name, stack));
-  if (twin !== undefined) {
+  const names = {
+    gitops: [...view.repositories.values()].map(({ spec }) => spec.name),
+    stack: [
+      ...[...view.services.values()].map(stackOf),
+      ...[...view.stacks.values()].map(({ name }) => name),
+    ],
+  };
+  for (const [command, ofKind] of Object.entries(names)) {
+    const twin = ofKind.find((name) => name !== stack && isSameStack(name, stack));
+    if (twin === undefined) continue;
     throw failedPrecondition(`the swarm has a stack ${twin}, and letter case does not tell stacks apart`, {
-      help: `remove it first: skep stack rm ${twin}`,
+      help: `remove it first: skep ${command} rm ${twin}`,
     });
   }
+}
+
+function requireRoom({ view, saved, restore }: Restoring): void {
+  const { stack } = restore.choices;
   // A restore that continues finds its own services.
   const others = servicesOfUsers(view).filter(({ id }) => !(restore.hasSettings && saved.services.has(id)));
   const names = others
@@ -89,15 +97,20 @@ function requireRoom({ view, saved, restore }: Restoring): void {
   const isLeaving = [...view.stacks.values()].some(
     ({ name, removing }) => removing && (stack === '' || name === stack),
   );
-  if (names.length === 0 && !isLeaving) return;
-  throw failedPrecondition(
-    isLeaving ? 'a stack is still being removed' : `the swarm already has the stack ${stack}`,
-    {
-      help: isLeaving
-        ? 'try again when skep stack ls no longer lists it'
-        : `remove it first: skep stack rm ${stack}`,
-    },
+  if (isLeaving) {
+    throw failedPrecondition('a stack is still being removed', {
+      help: 'try again when skep stack ls no longer lists it',
+    });
+  }
+  if (names.length === 0) return;
+  const isFollowed = [...view.repositories.values()].some(
+    ({ spec }) => spec.name === stack && !spec.suspended,
   );
+  throw failedPrecondition(`the swarm already has the stack ${stack}`, {
+    help: isFollowed
+      ? `first run skep gitops suspend ${stack} and skep stack rm ${stack}`
+      : `remove it first: skep stack rm ${stack}`,
+  });
 }
 
 /** Returns the changes that store objects of a backup, whose services are `restoredIds`. Throws if they are refused. */
@@ -224,7 +237,7 @@ function placementWarnings(
 function planSettings(
   { view, saved, restore }: Restoring,
   services: readonly Service[],
-  added: Omit<Rehearsal, 'isWhole'>,
+  { heldIds, ...added }: Omit<Rehearsal, 'isWhole'> & { readonly heldIds: readonly string[] },
 ) {
   const old = requireCluster(saved);
   const limited = withSavedLimits(requireCluster(view), saved, restore.choices.stack, services);
@@ -241,7 +254,7 @@ function planSettings(
   return {
     cluster: withRecovery(
       withSavedPaths(cluster, saved, restore.choices.stack),
-      withRehearsal(recoveryOf({ cluster }), rehearsal),
+      withRehearsal(recoveryOf({ cluster }), rehearsal, heldIds),
     ),
     rehearsal,
     omissions,
@@ -309,6 +322,7 @@ export function planRestore(restoring: Restoring, context: DecisionContext): Pla
   const isWhole = restore.choices.stack === '';
   requireRoom(restoring);
   const data = withLabels(restoring, planData(restoring));
+  requireNoTwin(restoring);
   const { backups, stacks, unmounted, certificates, omissions } = planOthers(restoring, data);
   const repositories = planRepositories(restoring, data);
   const ownership = planOwners(restoring, data, context.nowMs);
@@ -324,6 +338,7 @@ export function planRestore(restoring: Restoring, context: DecisionContext): Pla
   const storages = [...backups, ...(isWhole ? recoveryOf(saved).backups : [])].map(({ spec }) => spec.to);
   const settings = planSettings(restoring, services, {
     sinceMs: context.nowMs,
+    heldIds: repositories.heldIds,
     storages: [...new Set(isWhole ? [restore.from, ...storages] : storages)],
     volumes: backups.map(({ spec }) => spec.volume),
     ids: [
@@ -337,7 +352,7 @@ export function planRestore(restoring: Restoring, context: DecisionContext): Pla
   if (!isWhole && restore.choices.takesOver) {
     const ownIds = [...services, ...repositories.restored, ...certificates].map(({ id }) => id);
     requireNoOtherRehearsal(view, restore.choices.stack, {
-      ids: ownIds,
+      ids: [...ownIds, ...repositories.heldIds],
       volumes: settings.rehearsal.volumes,
     });
   }

@@ -1,6 +1,7 @@
 // The networks, secrets and configs that restored services use: those of the backup, or the swarm's with the same names.
 
 import { accessOf } from '../../../../lib/access/accounts.ts';
+import { isLimitedRepository } from '../../../../lib/access/repositories.ts';
 import type {
   Config,
   FileKind,
@@ -21,7 +22,9 @@ import { newestFiles, newestNamed } from '../../../rules/files/file-users.ts';
 import { createNetworkRule } from '../../../rules/networks/network-rules.ts';
 import { isSameStack, isShared } from '../../../rules/owners/places.ts';
 import type { Ownership } from '../../../rules/owners/records.ts';
+import { recoveryOf } from '../../../rules/swarm/recovery.ts';
 import type { DecisionContext, StoreView } from '../../../store/store.ts';
+import { servicesOfUsers } from './coverage.ts';
 import type { RestoredData, Restoring } from './restored-data.ts';
 import { describeConflict, isSameOwner, meetsDeployers } from './restored-owners.ts';
 
@@ -59,9 +62,15 @@ function orShare(kind: Referenced['kind'], name: string, stack: string): string 
   return `or share it: skep share add ${kind} ${name} --stack ${stack}`;
 }
 
-/** An admin may have prepared the network of a stack, but not for services that the backup does not know. */
-function requireNoStrangers({ view, saved }: Restoring, { id, spec }: Network, stack: string): void {
-  const others = [...view.services.values()].filter((service) => !saved.services.has(service.id));
+/** An admin may have prepared the network of a stack, but not for services that were not on the old one. */
+function requireNoStrangers(
+  { view, saved }: Restoring,
+  oldId: string,
+  { id, spec }: Network,
+  stack: string,
+): void {
+  const members = usersOf(servicesOfUsers(saved), 'network').get(oldId) ?? [];
+  const others = servicesOfUsers(view).filter((service) => members.every((one) => one.id !== service.id));
   const strangers = usersOf(others, 'network').get(id);
   if (strangers === undefined || isShared(view, stack, 'network', spec.name)) return;
   const names = new Set(strangers.map((service) => service.spec.name));
@@ -77,15 +86,20 @@ function givesMore(restored: Referenced, present: Referenced): boolean {
   return !isSameContent(restored, present);
 }
 
+/** Returns the stacks of the services, with '' for one that has none. */
+function stacksOf(services: readonly Service[] = []): readonly string[] {
+  return services.map((service) => stackOf(service) ?? '');
+}
+
 /**
- * Throws unless the swarm's object may stand for the one of the backup, which the restored services `users` name.
+ * Throws unless the swarm's object may stand for the one of the backup, to which the restore gives `stacks` access.
  * Returns a warning if a stack gets what is another's.
  */
 function checkStandIn(
   restoring: Restoring,
   restored: Referenced,
   present: Referenced,
-  users: readonly Service[],
+  stacks: readonly string[],
 ): readonly string[] {
   const { view, restore } = restoring;
   const { kind, spec } = present;
@@ -99,11 +113,11 @@ function checkStandIn(
   if (old.stack !== undefined && (chosen === '' || isSameStack(old.stack, chosen))) {
     if (own.stack !== undefined && !hasSameOwner) throw failedPrecondition(text, { help: remove });
     if (own.stack === undefined && present.kind === 'network')
-      requireNoStrangers(restoring, present, old.stack);
+      requireNoStrangers(restoring, restored.id, present, old.stack);
     return [];
   }
-  if (hasSameOwner && !givesMore(restored, present)) return [];
-  const unshared = (users.length === 0 ? [chosen] : users.map((service) => stackOf(service) ?? '')).filter(
+  if (hasSameOwner && (stacks.length === 0 || !givesMore(restored, present))) return [];
+  const unshared = (stacks.length === 0 ? [''] : stacks).filter(
     (stack) => !isSameStack(stack, own.stack) && !isShared(view, stack, kind, spec.name),
   );
   // Another owner's deployers could also reach the restored services.
@@ -143,7 +157,7 @@ export function planNetworks(restoring: Restoring, services: readonly Service[],
       added.push({ ...newNetwork(view, context, spec), id });
       continue;
     }
-    warnings.push(...checkStandIn(restoring, network, existing, used.get(id) ?? []));
+    warnings.push(...checkStandIn(restoring, network, existing, stacksOf(used.get(id))));
     const isWeaker =
       (spec.internal && !existing.spec.internal) || (spec.encrypted && !existing.spec.encrypted);
     if (isWeaker || existing.spec.driver !== spec.driver) {
@@ -169,6 +183,9 @@ export function planFiles(
   const [ofBackup, ofSwarm] =
     kind === 'secret' ? [saved.secrets, view.secrets] : [saved.configs, view.configs];
   const used = usersOf(services, kind);
+  const limited = [...saved.repositories.values()].filter(
+    ({ spec }) => isLimitedRepository(spec) && (stack === '' || spec.name === stack),
+  );
   const versions = Map.groupBy<string, StoredFile>(ofBackup.values(), ({ id }) => fileIdOf(id));
   const replaced = new Map<string, StoredFile>();
   const added: StoredFile[] = [];
@@ -188,7 +205,10 @@ export function planFiles(
         help: removeFirst(kind, name),
       });
     }
-    warnings.push(...checkStandIn(restoring, file, existing, used.get(fileId) ?? []));
+    // A deployer chooses the server to which its repository sends the secret.
+    const senders = limited.filter(({ spec }) => kind === 'secret' && spec.secret === name);
+    const stacks = [...stacksOf(used.get(fileId)), ...senders.map(({ spec }) => spec.name)];
+    warnings.push(...checkStandIn(restoring, file, existing, stacks));
     replaced.set(fileId, existing);
     if (isSame) continue;
     warnings.push(
@@ -220,10 +240,10 @@ export function planShares(restoring: Restoring, data: RestoredData): readonly O
     ({ kind, name, stack }) =>
       isSameStack(stack, restore.choices.stack) && !isShared(view, stack, kind, name),
   );
+  const hasEnded = [view.cluster?.id, ...recoveryOf(view).formerClusterIds].includes(saved.cluster?.id);
   return missing.map((share) => {
     const what = `the share of ${share.kind} ${share.name}`;
     const command = `skep share add ${share.kind} ${share.name} --stack ${share.stack}`;
-    const hasEnded = view.cluster?.id === saved.cluster?.id;
     if (hasEnded && meetsDeployers(restoring, share.stack) && usesShared(restoring, data, share))
       throw failedPrecondition(`${what} has ended, and the restored services need it`, {
         help: `first run ${command}`,

@@ -3,16 +3,19 @@ import { describe, it } from 'node:test';
 import { accessOf } from '../../../../lib/access/accounts.ts';
 import type { StoreObject } from '../../../../lib/domain/objects.ts';
 import { STACK_LABEL } from '../../../../lib/text/labels.ts';
+import { recoveryOf, withRecovery } from '../../../../manager/rules/swarm/recovery.ts';
 import { cluster, network } from '../../api/cluster-samples.ts';
 import { MANAGER } from './backed-up-swarm.ts';
 import {
   app,
+  bound,
   GRANT,
   host,
   META,
   NEW,
   notes,
   OLD,
+  ownBackup,
   plan,
   repository,
   restored,
@@ -105,6 +108,8 @@ describe('a network, secret or config with the name of one in the backup', () =>
       const into = (present: StoreObject) =>
         restoreInto(old, [present, objectOf(kind, 'saved', 'core')], 'bill');
       assert.throws(() => into(swarm('bill', [])), { message: /has ended/, help: /skep share add/ });
+      const recovery = { ...recoveryOf({ cluster: undefined }), formerClusterIds: ['old'] };
+      assert.throws(() => into(withRecovery({ ...swarm('bill', []), id: 'new' }, recovery)), /has ended/);
       into(swarm('bill', [share]));
       into(swarm('shop', []));
     }
@@ -121,6 +126,38 @@ describe('a network, secret or config with the name of one in the backup', () =>
     restoreInto(old, [sharing, ...NEW.slice(1), ...present], 'bill');
     const restoredBefore = app('zed_db', [], { networks: ['saved'], labels: user.spec.labels });
     restoreInto([...old, restoredBefore], [...WITH_DEPLOYER, ...present], 'bill');
+    const wasElsewhere = app('zed_db', [], { labels: user.spec.labels });
+    assert.throws(() => restoreInto([...old, wasElsewhere], [...NEW, ...present], 'bill'), refusal);
+  });
+
+  it("is a prepared network although the command of a restored service's deploy uses it", () => {
+    const job = {
+      ...app('bill_web-before', [], { networks: ['present'], labels: { [STACK_LABEL]: 'bill' } }),
+      deployment: { phase: 'job', ownerId: 'bill_web' },
+    } as StoreObject;
+    const present = [...NEW, MANAGER, objectOf('network', 'present', undefined), job];
+    for (const stack of ['', 'bill']) plan(oldWith('network', 'bill'), present, { stack, hasSettings: true });
+  });
+
+  it('needs no share as the new credentials of backups or of a repository, unless a deployer has that', () => {
+    const db = app('bill_db', ['bill_data'], { labels: { [STACK_LABEL]: 'bill' } });
+    const old = [
+      ...OLD,
+      host('m', ['bill_data']),
+      bound('bill_data', 'm'),
+      db,
+      objectOf('secret', 'saved', undefined),
+    ];
+    const swarm = [swarmWith([{ ...GRANT, right: { role: 'deployer', stack: 'bill' } }]), ...NEW.slice(1)];
+    const usedBy = (user: StoreObject, owner?: string) =>
+      restoreInto([...old, user], [...swarm, objectOf('secret', 'present', owner, 'rotated')], 'bill');
+    const secret = 'bill_eu_x';
+    for (const user of [ownBackup('bill_data', { secret }), repository('bill', { secret })]) {
+      assert.match(notes(usedBy(user)), /content differs/);
+      for (const owner of ['zed', 'bill'])
+        assert.throws(() => usedBy(user, owner), { help: `remove it first: skep secret rm ${secret}` });
+    }
+    assert.throws(() => usedBy(repository('bill', { secret, role: 'deployer' })), { help: /skep share add/ });
   });
 
   it("does not give a stack the operators' secret in place of a third stack's", () => {
@@ -133,11 +170,12 @@ describe('a stack that is restored alone', () => {
   const web = app('bill_web', [], { labels: { [STACK_LABEL]: 'bill' } });
 
   it('is refused beside a stack whose name differs only in case', () => {
-    for (const other of [app('Bill_db', [], { labels: { [STACK_LABEL]: 'Bill' } }), repository('Bill')])
-      assert.throws(
-        () => plan([...OLD, host('m'), web], [...NEW, MANAGER, other], { stack: 'bill' }),
-        /stack Bill/,
-      );
+    const beside = (other: StoreObject, stack: string) => () =>
+      plan([...OLD, host('m'), web], [...NEW, MANAGER, other], { stack });
+    const twin = app('Bill_db', [], { labels: { [STACK_LABEL]: 'Bill' } });
+    assert.throws(beside(twin, 'bill'), { help: /skep stack rm Bill/ });
+    assert.throws(beside(repository('Bill'), 'bill'), { help: /skep gitops rm Bill/ });
+    assert.throws(beside(web, 'Bill'), /the backup has no stack Bill/);
   });
 
   it('brings no uploaded certificate that would replace those of other sites', () => {

@@ -6,16 +6,17 @@ import { takeOverStep } from '../../../../manager/operations/recovery/core/rehea
 import { isMissing } from '../../../../manager/operations/recovery/core/restore-plan.ts';
 import { NOW_MS, viewOf } from '../../api/cluster-samples.ts';
 import { MANAGER } from './backed-up-swarm.ts';
-import { app, host, NEW, notes, OLD, plan, repository } from './old-swarm.ts';
+import { after, app, host, NEW, notes, OLD, plan, repository } from './old-swarm.ts';
 
+const WEB = app('bill_web', [], { labels: { [STACK_LABEL]: 'bill' } });
 const SAVED = repository('bill');
 const OTHER = { ...SAVED, id: 'other' };
 const stopped = (one: Repository): Repository => ({ ...one, spec: { ...one.spec, suspended: true } });
 
 /** Restores the stack `bill` beside `own`. Returns the active repositories after the restore and after the take-over. */
-function restore(saved: readonly Repository[], own: readonly Repository[], stack: string) {
-  const old = [...OLD, host('m'), app('bill_web', [], { labels: { [STACK_LABEL]: 'bill' } }), ...saved];
-  const objects = new Map([...NEW, MANAGER, ...own].map((object) => [object.id, object]));
+function restore(saved: readonly Repository[], own: readonly Repository[], stack: string, swarm = NEW) {
+  const old = [...OLD, host('m'), WEB, ...saved];
+  const objects = new Map([...swarm, MANAGER, ...own].map((object) => [object.id, object]));
   const view = () => viewOf(...objects.values());
   const store = (changed: readonly StoreObject[]) => changed.map((object) => objects.set(object.id, object));
   const active = () =>
@@ -31,6 +32,13 @@ function restore(saved: readonly Repository[], own: readonly Repository[], stack
     store(step.flatMap((change) => (change.kind === 'put' ? change.object : [])));
   return { states: [rehearsing, active()], shown: first.shown, text: notes(first) };
 }
+
+it('names the repository that has deployed a stack before its restore', () => {
+  const beside = (own: Repository) => () =>
+    plan([...OLD, host('m'), WEB], [...NEW, MANAGER, WEB, own], { stack: 'bill' });
+  assert.throws(beside(SAVED), { help: 'first run skep gitops suspend bill and skep stack rm bill' });
+  assert.throws(beside(stopped(SAVED)), { help: 'remove it first: skep stack rm bill' });
+});
 
 for (const stack of ['', 'bill']) {
   describe(`the repository of a stack in ${stack === '' ? 'a whole restore' : 'its own restore'}`, () => {
@@ -55,6 +63,13 @@ for (const stack of ['', 'bill']) {
         assert.match(text, /skep gitops resume bill/);
       }
       assert.match(restore([SAVED], [OTHER], stack).text, /repository of stack bill: this swarm has its own/);
+    });
+
+    it('is not resumed for the rehearsal of another backup', () => {
+      const earlier = plan([...OLD, host('m'), WEB, SAVED], [...NEW, MANAGER], { stack: 'bill' });
+      const { states, text } = restore([], [stopped(SAVED)], stack, after(NEW, { ...earlier, groups: [] }));
+      assert.deepEqual(states, [[], []]);
+      assert.match(text, /skep gitops resume bill/);
     });
 
     it('leaves those of other stacks alone', () => {
