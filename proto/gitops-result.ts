@@ -13,6 +13,8 @@ export interface ComparedStack {
   readonly file: string;
   readonly fingerprint: string;
   readonly serviceCount: number;
+  /** The services that may run an image which a deploy builds: all of them, or none. */
+  readonly builtServices: readonly string[];
   readonly differences: string;
   readonly orphans: readonly string[];
 }

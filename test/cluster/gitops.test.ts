@@ -233,6 +233,24 @@ describe('a stack that follows a Git repository', { skip }, () => {
     await startHost(cluster.name, killed);
   });
 
+  it('reports the rollback of an image that it has built, and heals it', async () => {
+    const image = async () => (await serviceOf(cluster, 'shop_built')).spec.task.container.imageId;
+    const first = await image();
+    const commit = await push({
+      'compose.yaml': `services:\n${WEB}${BUILT.replace('RUN sleep 4', 'ENV V=2')}`,
+    });
+    const synced = () =>
+      untilListed('{{.Commit}} {{.State}} {{.Message}}.', new RegExp(`^${commit} Synced \\.$`, 'm'));
+    await synced();
+    await requireSkep(cluster, 'h1', 'service', 'rollback', 'shop_built');
+    assert.equal(await image(), first);
+    await untilListed('{{.State}}', /^OutOfSync$/m);
+    assert.match((await skep(cluster, 'h1', 'gitops', 'diff', 'shop')).stdout, /service shop_built: .*image/);
+    assert.equal((await add('--self-heal')).exitCode, 0);
+    await synced();
+    assert.notEqual(await image(), first);
+  });
+
   it('keeps running after it is disconnected, which removes the copy of the repository', async () => {
     const host = await leader();
     const { id } =

@@ -113,6 +113,7 @@ async function compare(context: CheckoutContext, name: string, flags: Flags): Pr
     file,
     fingerprint: fingerprintOf(request, stack.builds.length === 0 ? '' : (textFlag(flags, 'commit') ?? '')),
     serviceCount: stack.services.length,
+    builtServices: stack.builds.length === 0 ? [] : stack.services.map(({ spec }) => spec.name),
     differences:
       differences.length > MAX_DIFFERENCES_LENGTH
         ? `${differences.slice(0, MAX_DIFFERENCES_LENGTH)}\n…\n`

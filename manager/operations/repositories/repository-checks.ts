@@ -6,7 +6,7 @@ import { findFile } from '../../rules/find.ts';
 import type { Store, StoreView } from '../../store/store.ts';
 import { storeResult } from '../../store/store-result.ts';
 import { type Job, type RunnerOptions, startRunner } from '../runner.ts';
-import { statusWithRollout } from './core/rollout.ts';
+import { statusWithRollout, withBuiltImages, withOtherImages } from './core/rollout.ts';
 import {
   afterDeploy,
   beforeDeploy,
@@ -126,7 +126,9 @@ export function startRepositoryLoop(options: RepositoryLoopOptions): RepositoryL
     }
     const result = { problem, syncAnswers: syncRequests, nowMs: clock.nowMs() };
     const record = statusUpdate({ id, spec }, (current, view) => {
-      const status = { ...afterDeploy(current, comparison, result), knownHosts };
+      const ended = { ...afterDeploy(current, comparison, result), knownHosts };
+      const status =
+        problem === undefined ? withBuiltImages(view, { ...current, status: ended }, comparison) : ended;
       return statusWithRollout(view, { ...current, status }, result.nowMs);
     });
     await storeResult({ ...options, signal }, record);
@@ -134,7 +136,7 @@ export function startRepositoryLoop(options: RepositoryLoopOptions): RepositoryL
 
   const checkRepository = async (repository: Repository, signal: AbortSignal): Promise<void> => {
     const { id, spec, syncRequests } = repository;
-    const { finding, knownHosts } = await checkSlots.run(
+    const { finding: read, knownHosts } = await checkSlots.run(
       () => readRepository(options, repository, signal),
       signal,
     );
@@ -148,6 +150,7 @@ export function startRepositoryLoop(options: RepositoryLoopOptions): RepositoryL
     };
     const current = currentIfUnchanged();
     if (current === undefined) return;
+    const finding = 'problem' in read ? read : withOtherImages(store.view(), current, read);
     const step = nextStep(current, finding, clock.nowMs());
     if (step.kind === 'report') await writeStatus(store, repository, () => ({ ...step.status, knownHosts }));
     if (step.kind === 'report' || 'problem' in finding) return;

@@ -195,6 +195,7 @@ const FIFTH_FIELDS: FieldPaths = {
   secret: [['restoredId'], ['isHeld']],
   config: [['restoredId'], ['isHeld']],
   alert: [['cover']],
+  repository: [['status', 'builtImages']],
   backup: [
     ['template'],
     ['otherStacks'],

@@ -5,13 +5,15 @@ import type {
   RepositoryAttempt,
   RepositoryStatus,
 } from '../../../../lib/domain/objects.ts';
+import { isSameData } from '../../../../lib/same-data.ts';
 import { failureText, standingFailure } from '../../../../lib/services/deploy-results.ts';
 import { awaitedParts, hasEnded } from '../../../../lib/services/deploys.ts';
+import { containersOf } from '../../../../lib/services/sidecars.ts';
 import { failureOfOrigin } from '../../../rules/stacks/repository-deploy.ts';
 import { servicesOfStack } from '../../../rules/stacks/stack-services.ts';
 import { isUnderWay } from '../../../rules/versions/phase.ts';
 import type { StoreView } from '../../../store/store.ts';
-import { type Rollout, withRollout } from './sync-step.ts';
+import { type Comparison, type Rollout, withRollout } from './sync-step.ts';
 
 /** Tells what no deploy does: a version is withdrawn or continued after its deploy, or an earlier release began it. */
 function rolloutOfServices(view: StoreView, stack: string, { fingerprint }: RepositoryAttempt): Rollout {
@@ -56,4 +58,36 @@ export function statusWithRollout(view: StoreView, repository: Repository, nowMs
   const { status } = repository;
   if (status.attempt === undefined) return status;
   return withRollout(repository, rolloutOf(view, repository, status.attempt), nowMs);
+}
+
+function pinnedImages(view: StoreView, stack: string, { builtServices }: Comparison) {
+  const services = servicesOfStack(view, stack);
+  return builtServices.flatMap((service) => {
+    const task = services.get(service.toLowerCase())?.spec.task;
+    const imageIds = task === undefined ? [] : containersOf(task).flatMap(({ imageId }) => imageId ?? []);
+    return imageIds.length === 0 ? [] : { service, imageIds };
+  });
+}
+
+/** Returns the status with the images that a deploy has just given to the services. */
+export function withBuiltImages(
+  view: StoreView,
+  { spec, status: { builtImages: _, ...status } }: Repository,
+  deployed: Comparison,
+): RepositoryStatus {
+  const items = pinnedImages(view, spec.name, deployed);
+  return items.length === 0 ? status : { ...status, builtImages: { items } };
+}
+
+/** Adds the services that no longer have the images of the last deploy, as after a rollback or a restore. */
+export function withOtherImages(
+  view: StoreView,
+  { spec, status }: Repository,
+  found: Comparison,
+): Comparison {
+  const built = new Map(status.builtImages?.items.map(({ service, imageIds }) => [service, imageIds]));
+  const texts = pinnedImages(view, spec.name, found)
+    .filter(({ service, imageIds }) => !isSameData(built.get(service) ?? imageIds, imageIds))
+    .map(({ service }) => `service ${service}: has another image than the last deploy gave it\n`);
+  return { ...found, differences: [found.differences, ...texts].filter((text) => text !== '').join('\n') };
 }

@@ -19,6 +19,7 @@ export interface Comparison {
    */
   readonly fingerprint: string;
   readonly serviceCount: number;
+  readonly builtServices: readonly string[];
   /** The changes that a deploy would make; empty for none. */
   readonly differences: string;
   /** Parts of the stack that are not in the files. */

@@ -68,7 +68,7 @@ export function serversOf(
         const commit = String(outside.commits.length).padStart(7, '0').padEnd(40, 'a');
         const { parts } = await api.planStack(requestOf(outside, version), new Map());
         const differences = parts.some(({ outcome }) => outcome !== 'unchanged') ? 'changed' : '';
-        const found = { commit, fingerprint, serviceCount: 1, differences };
+        const found = { commit, fingerprint, serviceCount: 1, builtServices: [], differences };
         return { comparison: { ...found, orphans: [], warnings: [] }, knownHosts: '' };
       },
       async deploy(_source, { comparison: { fingerprint }, failedVersions, asksRegistries, signal }) {
