@@ -78,8 +78,14 @@ export function storedParts({
   return [...volumes, ...images.map(({ snapshotId }) => ({ path: IMAGES_PATH, snapshotId }))];
 }
 
-/** Reports whether `next` is a later copy of the same data, which may have moved. */
+/** Returns the end of the identity that any restore gives to this copy on the node. */
+export function copyMarkOf({ snapshotId }: SavedVolume, nodeId: string): string {
+  return `-${nodeId.slice(0, 8)}-${snapshotId.slice(0, 8)}`;
+}
+
+/** Reports whether `next` is a later copy of the same data, which may have moved, or been restored from `last`. */
 function continues(next: SavedVolume, last: SavedVolume): boolean {
+  if (next.lineage?.includes(copyMarkOf(last, next.nodeId))) return true;
   return last.lineage === undefined ? next.nodeId === last.nodeId : beganIn(next.lineage, last.lineage);
 }
 

@@ -11,6 +11,7 @@ import type {
   Repository,
   Service,
   SiteCertificate,
+  Stack,
   StoreObject,
 } from '../../../../lib/domain/objects.ts';
 import { failedPrecondition } from '../../../../lib/errors.ts';
@@ -26,6 +27,7 @@ import { transactionCodec } from '../../../../proto/messages.ts';
 import { checkedChanges } from '../../../rules/check/check-write.ts';
 import { isSameStack } from '../../../rules/owners/places.ts';
 import { constraintWarnings } from '../../../rules/services/service-checks.ts';
+import { removalObstacle } from '../../../rules/stacks/stack-list.ts';
 import { recoveryOf, withRecovery } from '../../../rules/swarm/recovery.ts';
 import { setBackupKeyRule } from '../../../rules/volumes/backup-access.ts';
 import { backupFor } from '../../../rules/volumes/node-volumes.ts';
@@ -54,8 +56,8 @@ import {
 export interface Plan extends Pick<RestoredData, 'volumes' | 'images'> {
   /** The IDs of the new nodes by those of the old ones. */
   readonly nodeIds: Readonly<Record<string, string>>;
-  /** The swarm with its new settings and the rehearsal, the nodes that get labels, and the repositories to suspend. */
-  readonly settings: readonly [Cluster, ...(Node | Repository)[]];
+  /** The swarm with its new settings and the rehearsal, and those of its objects that the restore changes. */
+  readonly settings: readonly [Cluster, ...(Node | Repository | Stack)[]];
   /** Everything else, in the order in which it is stored. Each group needs one transaction. */
   readonly groups: readonly (readonly StoreObject[])[];
   readonly shown: Omit<RestorePlan, 'backup' | 'restoreId'>;
@@ -79,6 +81,24 @@ function requireNoTwin({ view, restore }: Restoring): void {
   }
 }
 
+/**
+ * Returns the stack that the restore takes out of its removal, as a deploy would: a neighbour that uses one of its
+ * networks or files holds that up for good. Throws until its tasks have ended.
+ */
+function keptStacks({ view, restore }: Restoring): readonly Stack[] {
+  const { stack } = restore.choices;
+  return [...view.stacks.values()]
+    .filter(({ name, removing }) => removing && (stack === '' || name === stack))
+    .map((one) => {
+      if (stack !== '' && one.leavingServices.every((id) => view.tasksOfService(id).length === 0))
+        return { ...one, removing: false, leavingServices: [], leavingNetworks: [] };
+      const obstacle = removalObstacle(view, one);
+      throw failedPrecondition(`a stack is still being removed${obstacle && `: ${obstacle}`}`, {
+        help: `try again when ${stack === '' ? `skep stack ls no longer lists ${one.name}` : 'its tasks have ended'}`,
+      });
+    });
+}
+
 function requireRoom({ view, saved, restore }: Restoring): void {
   const { stack } = restore.choices;
   // A restore that continues finds its own services.
@@ -93,14 +113,6 @@ function requireRoom({ view, saved, restore }: Restoring): void {
         help: 'use a new swarm, or restore one stack with --stack NAME',
       },
     );
-  }
-  const isLeaving = [...view.stacks.values()].some(
-    ({ name, removing }) => removing && (stack === '' || name === stack),
-  );
-  if (isLeaving) {
-    throw failedPrecondition('a stack is still being removed', {
-      help: 'try again when skep stack ls no longer lists it',
-    });
   }
   if (names.length === 0) return;
   const isFollowed = [...view.repositories.values()].some(
@@ -321,6 +333,7 @@ export function planRestore(restoring: Restoring, context: DecisionContext): Pla
   const { view, saved, restore } = restoring;
   const isWhole = restore.choices.stack === '';
   requireRoom(restoring);
+  const kept = keptStacks(restoring);
   const data = withLabels(restoring, planData(restoring));
   requireNoTwin(restoring);
   const { backups, stacks, unmounted, certificates, omissions } = planOthers(restoring, data);
@@ -369,7 +382,7 @@ export function planRestore(restoring: Restoring, context: DecisionContext): Pla
   return {
     volumes: data.volumes,
     images: data.images,
-    settings: [settings.cluster, ...relabelledNodes(view, data), ...repositories.changed],
+    settings: [settings.cluster, ...relabelledNodes(view, data), ...repositories.changed, ...kept],
     nodeIds: Object.fromEntries([...data.nodes].map(([old, node]) => [old.id, node.id])),
     groups: [
       ...first.map((object) => [object]),

@@ -27,10 +27,10 @@ import {
   whyLost,
 } from '../../../rules/volumes/volume-places.ts';
 import { slotRecords, undecidedNames } from '../../../rules/volumes/volume-tracking.ts';
-import { createTaskLookup } from '../../../rules/volumes/volume-users.ts';
+import { createMountLookup, createTaskLookup } from '../../../rules/volumes/volume-users.ts';
 import type { ObjectTables } from '../../../store/core/indexes.ts';
 import type { StoreView } from '../../../store/store.ts';
-import type { Contents, SavedImage, SavedVolume } from './contents.ts';
+import { type Contents, copyMarkOf, type SavedImage, type SavedVolume } from './contents.ts';
 import {
   boundNodeOf,
   imageParts,
@@ -177,13 +177,8 @@ function byUse(
   return parts.toSorted((left, right) => rankOf(right) - rankOf(left) || right.totalBytes - left.totalBytes);
 }
 
-/** Returns the end of the identity that any restore gives to this copy. */
-function copyMarkOf(part: SavedVolume, node: Node): string {
-  return `-${node.id.slice(0, 8)}-${part.snapshotId.slice(0, 8)}`;
-}
-
 function identityOf({ restore }: Restoring, part: SavedVolume, node: Node): string {
-  return restore.id + copyMarkOf(part, node);
+  return restore.id + copyMarkOf(part, node.id);
 }
 
 /** Binds the volumes of slots in a backup of an earlier release, as an upgrade of that swarm would have. */
@@ -301,7 +296,7 @@ function requireSavedFolder(
   const other = existingPlaces(restoring, name).find((node) => {
     const identity = identityOn(node, name);
     if (identity === undefined || identity === record.identity || mayBeShared(node, name)) return false;
-    return !parts.some((part) => part.isBound && identity.endsWith(copyMarkOf(part, node)));
+    return !parts.some((part) => part.isBound && identity.endsWith(copyMarkOf(part, node.id)));
   });
   if (other === undefined) return;
   const host = nodeName(other);
@@ -312,6 +307,14 @@ function requireSavedFolder(
       help: `first choose the folder to keep with skep volume ${choose} ${name} --node NODE, or delete this one with skep volume rm ${name} --node ${host}`,
     },
   );
+}
+
+function helpForExisting({ view }: Restoring, name: string, places: readonly Node[]): string {
+  const users = createMountLookup(view)(name).map(({ spec }) => spec.name);
+  if (users.length > 0)
+    return `it has the data of ${shortList(users)}; add --keep-volumes, which still restores the volumes that are missing`;
+  const remove = `skep volume rm ${name}${places.length > 1 ? ' --node NODE for each' : ''}`;
+  return `to get the data of the backup, first run ${remove}; to keep the present data, add --keep-volumes`;
 }
 
 function planVolume(
@@ -331,9 +334,7 @@ function planVolume(
     if (hasData && !keepsVolumes) {
       throw failedPrecondition(
         `the swarm already has a volume ${name}, on ${place}, which a restore does not replace`,
-        {
-          help: `to get the data of the backup, first run skep volume rm ${name}; to keep the present data, add --keep-volumes`,
-        },
+        { help: helpForExisting(restoring, name, places) },
       );
     }
     if (!hasData) requireOnAllNodes(restoring, volume);

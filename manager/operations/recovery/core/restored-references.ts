@@ -22,11 +22,11 @@ import { newestFiles, newestNamed } from '../../../rules/files/file-users.ts';
 import { createNetworkRule } from '../../../rules/networks/network-rules.ts';
 import { isSameStack, isShared } from '../../../rules/owners/places.ts';
 import type { Ownership } from '../../../rules/owners/records.ts';
-import { recoveryOf } from '../../../rules/swarm/recovery.ts';
-import type { DecisionContext, StoreView } from '../../../store/store.ts';
+import { type DecisionContext, requireCluster, type StoreView } from '../../../store/store.ts';
 import { servicesOfUsers } from './coverage.ts';
 import type { RestoredData, Restoring } from './restored-data.ts';
 import { describeConflict, isSameOwner, meetsDeployers } from './restored-owners.ts';
+import { isContinued } from './restored-settings.ts';
 
 export type StoredFile = Secret | Config;
 type Referenced = Network | StoredFile;
@@ -221,26 +221,29 @@ export function planFiles(
 function usesShared(
   { saved }: Restoring,
   { services, mounted }: RestoredData,
-  { kind, name }: Share,
+  { kind, name, stack }: Share,
 ): boolean {
-  if (kind === 'volume') return mounted.some((volume) => volume.name === name);
+  const isMember = (service: Service) => isSameStack(stack, stackOf(service));
+  if (kind === 'volume')
+    return mounted.some((volume) => volume.name === name && volume.services.some(isMember));
   if (kind !== 'network' && kind !== 'secret' && kind !== 'config') return false;
   const objects = { network: saved.networks, secret: saved.secrets, config: saved.configs }[kind];
-  const used = usersOf(services, kind);
+  const used = usersOf(services.filter(isMember), kind);
   return [...objects.values()].some(({ id, spec }) => isSameName(spec.name, name) && used.has(fileIdOf(id)));
 }
 
 /**
- * Returns the shares of a single stack that this swarm lacks. Only an admin can tell whether they suit another swarm.
+ * Returns the shares that do not come back. Only an admin can tell whether those of a single stack suit another swarm.
  * Throws if the services would give a deployer what an admin of this one has taken away.
  */
 export function planShares(restoring: Restoring, data: RestoredData): readonly Omission[] {
   const { view, saved, restore } = restoring;
+  const hasEnded = isContinued(requireCluster(view), requireCluster(saved));
+  const isLeftOut = (stack: string) =>
+    restore.choices.stack === '' ? hasEnded : isSameStack(stack, restore.choices.stack);
   const missing = accessOf(saved.cluster).shares.filter(
-    ({ kind, name, stack }) =>
-      isSameStack(stack, restore.choices.stack) && !isShared(view, stack, kind, name),
+    ({ kind, name, stack }) => isLeftOut(stack) && !isShared(view, stack, kind, name),
   );
-  const hasEnded = [view.cluster?.id, ...recoveryOf(view).formerClusterIds].includes(saved.cluster?.id);
   return missing.map((share) => {
     const what = `the share of ${share.kind} ${share.name}`;
     const command = `skep share add ${share.kind} ${share.name} --stack ${share.stack}`;
@@ -248,6 +251,9 @@ export function planShares(restoring: Restoring, data: RestoredData): readonly O
       throw failedPrecondition(`${what} has ended, and the restored services need it`, {
         help: `first run ${command}`,
       });
-    return { what, reason: `a single stack brings none; its deployers need ${command}` };
+    return {
+      what,
+      reason: `${hasEnded ? 'it has ended' : 'a single stack brings none'}; the stack's deployers need ${command}`,
+    };
   });
 }

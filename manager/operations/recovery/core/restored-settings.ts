@@ -4,6 +4,7 @@
 import {
   accessOf,
   contextsOf,
+  isSameGrantee,
   usersOf,
   withAccess,
   withoutAccount,
@@ -66,6 +67,11 @@ export function withOwnProxies(cluster: Cluster, saved: ObjectTables, stack: str
   return added.length === 0 ? cluster : { ...cluster, ownProxies: { items: [...kept, ...added] } };
 }
 
+/** Reports whether the swarm has made the backup, or has got the accounts of that swarm before. */
+export function isContinued(cluster: Cluster, saved: Cluster): boolean {
+  return [cluster.id, ...recoveryOf({ cluster }).formerClusterIds].includes(saved.id);
+}
+
 function accountsOf(cluster: Cluster): readonly Grantee[] {
   const { tokens, grants } = accessOf(cluster);
   return [
@@ -83,6 +89,18 @@ function whyLeftOut(cluster: Cluster, { kind, name }: Grantee): string | undefin
     return 'this swarm has its own contexts, with another root';
   const isTaken = accountsOf(cluster).some((other) => other.kind === kind && isSameName(other.name, name));
   return isTaken ? 'this swarm has one with this name' : undefined;
+}
+
+const REVOKED = 'it may have been removed on purpose, so add it again if it is needed';
+
+/** Only this swarm knows whose access has ended since the backup. */
+function withOwnAccounts(cluster: Cluster, saved: Cluster): Omit<RestoredSettings, 'channelIds'> {
+  const own = accountsOf(cluster);
+  const names = accountsOf(saved)
+    .filter((account) => !own.some((other) => isSameGrantee(other, account)))
+    .map(({ kind, name }) => `${kind} ${name}`);
+  const signOn = accessOf(saved).signOn && !accessOf(cluster).signOn ? ['sign-on'] : [];
+  return { cluster, omissions: [...new Set(names), ...signOn].map((what) => ({ what, reason: REVOKED })) };
 }
 
 /** Adds the accounts of the backup. Those that the swarm has keep working, so that the user is not locked out. */
@@ -133,7 +151,8 @@ function restoredBackup(
 }
 
 export function restoredSettings(current: Cluster, saved: Cluster, restore: SwarmRestore): RestoredSettings {
-  const { cluster, omissions } = withAccounts(current, saved);
+  const isOwn = isContinued(current, saved);
+  const { cluster, omissions } = isOwn ? withOwnAccounts(current, saved) : withAccounts(current, saved);
   const {
     defaultAddressPools: _pools,
     defaultAddressPoolMaskLength: _length,
@@ -146,7 +165,7 @@ export function restoredSettings(current: Cluster, saved: Cluster, restore: Swar
   const isTaken = (name: string): boolean => own.channels.some((channel) => isSameName(channel.name, name));
   const oldChannels = saved.alerting?.channels ?? [];
   const channels = oldChannels
-    .filter(({ name }) => !isTaken(name))
+    .filter(({ name }) => !isOwn && !isTaken(name))
     .map(({ failure: _, ...channel }) => channel);
   const [recovery, old] = [recoveryOf({ cluster }), recoveryOf({ cluster: saved })];
   const backups = old.backups
@@ -174,8 +193,11 @@ export function restoredSettings(current: Cluster, saved: Cluster, restore: Swar
         reason: 'the old swarm may still have it; take it with skep address add',
       })),
       ...oldChannels
-        .filter(({ name }) => isTaken(name))
-        .map(({ name }) => ({ what: `channel ${name}`, reason: 'this swarm has one with this name' })),
+        .filter(({ name }) => (isOwn ? !isTaken(name) : isTaken(name)))
+        .map(({ name }) => ({
+          what: `channel ${name}`,
+          reason: isOwn ? REVOKED : 'this swarm has one with this name',
+        })),
     ],
   };
 }

@@ -163,6 +163,14 @@ describe('the volumes of a restore', () => {
     assert.deepEqual([kept.volumes, restored(kept, 'volume')], [[], []]);
   });
 
+  it('are not to be removed while other services have them', () => {
+    const present = [...NEW, host('x'), host('y', ['db']), bound('db', 'y'), app('owner_db', ['db'])];
+    assert.throws(
+      () => plan(old, present, { stack: 'shop' }),
+      ({ help }) => /data of owner_db.*--keep-volumes/.test(help) && !/volume rm/.test(help),
+    );
+  });
+
   it('are not left out for a folder that another one may have replaced', () => {
     const saved = [...OLD, host('a', ['db']), bound('db', 'a'), app('db', ['db'])];
     const keep = (...present: StoreObject[]) => plan(saved, [...NEW, ...present], { keepsVolumes: true });

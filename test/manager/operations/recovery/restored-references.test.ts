@@ -4,7 +4,7 @@ import { accessOf } from '../../../../lib/access/accounts.ts';
 import type { StoreObject } from '../../../../lib/domain/objects.ts';
 import { STACK_LABEL } from '../../../../lib/text/labels.ts';
 import { recoveryOf, withRecovery } from '../../../../manager/rules/swarm/recovery.ts';
-import { cluster, network } from '../../api/cluster-samples.ts';
+import { cluster, network, task } from '../../api/cluster-samples.ts';
 import { MANAGER } from './backed-up-swarm.ts';
 import {
   app,
@@ -110,6 +110,10 @@ describe('a network, secret or config with the name of one in the backup', () =>
       assert.throws(() => into(swarm('bill', [])), { message: /has ended/, help: /skep share add/ });
       const recovery = { ...recoveryOf({ cluster: undefined }), formerClusterIds: ['old'] };
       assert.throws(() => into(withRecovery({ ...swarm('bill', []), id: 'new' }, recovery)), /has ended/);
+      assert.throws(
+        () => restoreInto(old, [swarm('bill', []), ...OLD.slice(1), objectOf(kind, 'saved', 'core')], ''),
+        /has ended/,
+      );
       into(swarm('bill', [share]));
       into(swarm('shop', []));
     }
@@ -176,6 +180,29 @@ describe('a stack that is restored alone', () => {
     assert.throws(beside(twin, 'bill'), { help: /skep stack rm Bill/ });
     assert.throws(beside(repository('Bill'), 'bill'), { help: /skep gitops rm Bill/ });
     assert.throws(beside(web, 'Bill'), /the backup has no stack Bill/);
+  });
+
+  it('ends its removal, which a neighbour on its network would hold up for ever', () => {
+    const own = network('own', { name: 'bill_default', labels: { [STACK_LABEL]: 'bill' } });
+    const onIt = (name: string, stack: string) =>
+      app(name, [], { networks: ['own'], labels: { [STACK_LABEL]: stack } });
+    const [member, neighbour] = [onIt('bill_web', 'bill'), onIt('zed_db', 'zed')];
+    const leaving = { removing: true, leavingServices: [member.id], leavingNetworks: ['own'] };
+    const stack = { kind: 'stack', id: 'stack', ...META, name: 'bill', ...leaving } as const;
+    const [old, present] = [
+      [...OLD, host('m'), own, member, neighbour],
+      [...OLD, MANAGER, own, neighbour, stack],
+    ];
+    const { settings } = plan(old, present, { stack: 'bill' });
+    assert.deepEqual(
+      settings.filter(({ kind }) => kind === 'stack'),
+      [{ ...stack, removing: false, leavingServices: [], leavingNetworks: [] }],
+    );
+    const ending = task('ending', member.id, 'RUNNING');
+    assert.throws(
+      () => plan(old, [...present, ending], { stack: 'bill' }),
+      /being removed: 1 task still to end/,
+    );
   });
 
   it('brings no uploaded certificate that would replace those of other sites', () => {

@@ -18,6 +18,7 @@ import {
   after,
   app,
   bound,
+  GRANT,
   host,
   META,
   notes,
@@ -81,6 +82,49 @@ describe('the settings of a restore', () => {
       ['admin viewer', 'ci admin'],
     );
     assert.match(notes(planned), /user admin: this swarm has one with this name/);
+  });
+
+  it('give nobody back the access that this swarm has ended', () => {
+    const token = { name: 'ci', secretHash: 'hash', createdAtMs: 1 };
+    const group = { ...GRANT, grantee: { kind: 'group', name: 'devs' } };
+    const share = { kind: 'port', name: '25', stack: 'shop', createdAtMs: 0 };
+    const given = {
+      ...access('ada'),
+      tokens: [token],
+      grants: [GRANT, group],
+      shares: [share],
+      signOn: { issuer: 'sso' },
+    };
+    const alerting = { channels: [{ id: 'agency', name: 'agency', kind: 'webhook' }], silences: [] };
+    const old = oldWith({
+      access: given,
+      alerting,
+      dashboardAccess: { authority: {}, users: access('root').users },
+    } as never);
+    const [successor] = plan(old, ONE_NEW).settings;
+    assert.equal(usersOf(successor).length, 2);
+    for (const own of [
+      cluster({ id: 'old' }),
+      cluster({ id: 'new', recovery: recoveryOf({ cluster: successor }) }),
+    ]) {
+      const planned = plan(old, [own, host('x')]);
+      const [next] = planned.settings;
+      assert.deepEqual([usersOf(next), next.access, next.alerting], [[], undefined, undefined]);
+      for (const what of [
+        'user ada',
+        'user root',
+        'token ci',
+        'group devs',
+        'sign-on',
+        'channel agency',
+        'share of port 25',
+      ])
+        assert.ok(notes(planned).includes(`${what}: `), what);
+    }
+    assert.doesNotMatch(
+      notes(plan(old, [...old.slice(0, 1), host('x')])),
+      /ada|ci|devs|sign-on|agency|port 25/,
+    );
   });
 
   it('replace an unused key for backups, and say so', () => {
@@ -159,7 +203,10 @@ describe('a rehearsal', () => {
   });
 
   it('stays one in a backup, so that the next take-over resumes the same', () => {
-    assert.deepEqual(plan(objects, ONE_NEW).shown.suspended, planned.shown.suspended);
+    assert.deepEqual(
+      plan(objects, [cluster({ id: 'third' }), ...ONE_NEW.slice(1)]).shown.suspended,
+      planned.shown.suspended,
+    );
   });
 
   it('does not end with the take-over of another stack', () => {

@@ -3,6 +3,7 @@ import { describe, it } from 'node:test';
 import { snapshotsToRemove } from '../../../../agent/volumes/backup/core/stored-backups.ts';
 import { parseCredentials } from '../../../../lib/backups/credentials.ts';
 import { resticError } from '../../../../lib/backups/restic-command.ts';
+import { newLineage } from '../../../../lib/backups/retention.ts';
 import {
   findSwarmBackup,
   type SwarmFacts,
@@ -44,7 +45,7 @@ import {
   WEB_1,
   WEB_2,
 } from '../../api/cluster-samples.ts';
-import { app, bound, boundEarlier, host, ownBackup, SPEC } from './old-swarm.ts';
+import { app, bound, boundEarlier, host, OLD, ownBackup, plan, SPEC } from './old-swarm.ts';
 
 const GOOD = {
   startedAtMs: NOW_MS,
@@ -221,6 +222,23 @@ describe('a backup of the swarm', () => {
       problem([on('x')], { isRestored: true }),
       /had data in it on a.* b, and this one on 1 node$/,
     );
+  });
+
+  it('does not miss the folder of a node that was restored from it', () => {
+    const old = [...OLD, host('a', ['own']), app('agent', ['own'], { mode: { kind: 'global' } })];
+    const { part, identity } = plan(old, [...OLD, host('a')]).volumes[0] ?? assert.fail();
+    const contentsWith = (changes: object) => ({
+      volumes: [{ ...part, ...changes }],
+      images: [],
+      missing: [],
+    });
+    const facts = { isRestored: false, isNeeded: () => true, isOfSlot: () => false };
+    const vanished = (last: object, lineage: string) =>
+      vanishedVolumes(contentsWith({ lineage: 'removed', ...last }), contentsWith({ lineage }), facts).length;
+    for (const lineage of [identity, newLineage(identity, NOW_MS)]) {
+      assert.equal(vanished({}, lineage), 0);
+      assert.equal(vanished({ snapshotId: 'later' }, lineage), 1, 'the data of a later backup is gone');
+    }
   });
 
   it('has the images that no registry has, also for a rollback', () => {
