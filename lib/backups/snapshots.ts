@@ -131,8 +131,22 @@ export function swarmBackupsAmong(snapshots: readonly Snapshot[]): readonly Swar
     .sort((left, right) => right.createdAtMs - left.createdAtMs);
 }
 
-/** Returns the backup whose ID begins with `reference`, or the newest complete one if that is empty. */
-export function findSwarmBackup(backups: readonly SwarmSnapshot[], reference: string): SwarmSnapshot {
+/**
+ * Returns the backup whose ID begins with `reference`, or the newest complete one if that is empty. A restore that has
+ * `failed` keeps its backup, unless a newer one was there when it began.
+ */
+export function findSwarmBackup(
+  backups: readonly SwarmSnapshot[],
+  reference: string,
+  failed?: { readonly backupId: string; readonly startedAtMs: number },
+): SwarmSnapshot {
+  if (reference === '' && failed !== undefined) {
+    const newest = backups.find(
+      ({ id, isComplete, createdAtMs }) =>
+        id === failed.backupId || (isComplete && createdAtMs < failed.startedAtMs),
+    );
+    if (newest?.id === failed.backupId) return newest;
+  }
   const help = 'skep swarm backup ls lists the backups';
   const found = backups.filter(({ id, isComplete }) => (reference ? id.startsWith(reference) : isComplete));
   const [backup] = found;

@@ -222,11 +222,7 @@ async function restoreSwarm(
       ? restore
       : undefined;
   };
-  const { all, backup, saved, contents } = await chooseBackup(
-    context,
-    storage,
-    id || (unfinished(store.view())?.backupId ?? ''),
-  );
+  const { all, backup, saved, contents } = await chooseBackup(context, storage, id, unfinished(store.view()));
   return commit(store, (view) => {
     requireNoRestore(view);
     requireUsableNodes(view, choices.nodes);
@@ -239,7 +235,7 @@ async function restoreSwarm(
     const restore: SwarmRestore = {
       ...{
         id: earlier?.id ?? newId(random),
-        startedAtMs: clock.nowMs(),
+        startedAtMs: earlier?.startedAtMs ?? clock.nowMs(),
         hasSettings: earlier?.hasSettings === true,
       },
       ...{

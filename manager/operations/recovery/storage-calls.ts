@@ -9,6 +9,7 @@ import {
   wrongKeyError,
 } from '../../../lib/backups/snapshots.ts';
 import { nodeName } from '../../../lib/cluster/nodes.ts';
+import type { SwarmRestore } from '../../../lib/domain/objects.ts';
 import { hasCode, toCancellation, tryOr } from '../../../lib/errors.ts';
 import { MINUTE_MS } from '../../../lib/text/units.ts';
 import { until } from '../../../platform/until.ts';
@@ -136,9 +137,14 @@ export async function readBackup(context: StorageContext, storage: Storage, id: 
 }
 
 /** Like {@link readBackup}, for the beginning of an ID, or the newest complete backup if `reference` is empty. */
-export async function chooseBackup(context: StorageContext, storage: Storage, reference: string) {
+export async function chooseBackup(
+  context: StorageContext,
+  storage: Storage,
+  reference: string,
+  failed?: SwarmRestore,
+) {
   const all = await listSwarmBackups(context, storage);
-  const backup = findSwarmBackup(all, reference);
+  const backup = findSwarmBackup(all, reference, failed);
   return { all, backup, ...(await readBackup(context, storage, backup.id)) };
 }
 

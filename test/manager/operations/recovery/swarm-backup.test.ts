@@ -341,6 +341,15 @@ describe('a backup of the swarm', () => {
     assert.throws(() => findSwarmBackup(stored({}, {}), 'b'), /several/);
   });
 
+  it('is restored again after a failure, unless it had been named in place of a newer one', () => {
+    const failed = { backupId: 'b0', startedAtMs: DAY_MS / 2 };
+    assert.equal(findSwarmBackup(stored({}, {}), '', failed).id, 'b0');
+    assert.equal(findSwarmBackup(stored({}, {}), 'b1', failed).id, 'b1');
+    const later = { ...failed, startedAtMs: 2 * DAY_MS };
+    assert.equal(findSwarmBackup(stored({}, {}), '', later).id, 'b1');
+    assert.equal(findSwarmBackup(stored({}, { isComplete: false }), '', later).id, 'b0');
+  });
+
   it('has a list of parts that a damaged or newer one does not pass for', () => {
     const contents = { volumes: [], images: [], missing: [{ what: 'volume a', reason: 'down' }] };
     assert.deepEqual(decodeContents(encodeContents(contents)), contents);
