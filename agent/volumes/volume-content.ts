@@ -173,7 +173,7 @@ async function removeLeftover(table: VolumeTable, existing: VolumeRecord): Promi
 }
 
 type RestoredRecord = Required<Pick<VolumeRecord, 'name' | 'labels' | 'identity'>> &
-  Pick<VolumeRecord, 'mirrorCopyId'>;
+  Pick<VolumeRecord, 'mirrorCopyId' | 'restored'>;
 
 async function createOnce(
   table: VolumeTable,

@@ -110,7 +110,7 @@ async function restoreWith(
       ownPaths: foldersOfSkep(context, storage),
       ...(storage?.to.startsWith('/') && { storagePath: storage.to }),
     };
-    await volumes.createOnce({ name: volume, labels, identity }, make, target);
+    await volumes.createOnce({ name: volume, labels, identity, restored: 'unused' }, make, target);
     return result;
   }
   const exists = volumes.list().some(({ name }) => name === volume);

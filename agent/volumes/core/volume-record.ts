@@ -29,6 +29,8 @@ export interface VolumeRecord {
   readonly identity?: string;
   /** True once a service has used the volume, or the managers have chosen it for one. */
   readonly isOfService?: boolean;
+  /** Set if the restore of a swarm has made the volume. It is `used` once a container has had it. */
+  readonly restored?: 'unused' | 'used';
   /** The options of the storage that is mounted while the volume is in use; absent for a folder of the node. */
   readonly options?: Labels;
   /** The executable that provides the storage; absent for `local`. */
@@ -101,6 +103,7 @@ export function parseVolumeRecord(name: string, text: string): VolumeRecord {
   if (typeof value !== 'object' || value === null) throw damaged();
   const { labels, createdAtMs, taskId, options, driver, moveId, isComplete, returnsTo, identity } = value;
   const begun = (['create', 'mount', 'delete'] as const).find((operation) => operation === value.begun);
+  const restored = (['unused', 'used'] as const).find((state) => state === value.restored);
   if (typeof createdAtMs !== 'number' || typeof taskId !== 'string') throw damaged();
   if (!isLabels(labels) || (options !== undefined && !isLabels(options))) throw damaged();
   return {
@@ -110,6 +113,7 @@ export function parseVolumeRecord(name: string, text: string): VolumeRecord {
     taskId,
     ...(typeof identity === 'string' ? { identity } : {}),
     ...(value.isOfService === true ? { isOfService: true } : {}),
+    ...(restored && { restored }),
     ...(options === undefined ? {} : { options }),
     ...(typeof driver === 'string' ? { driver } : {}),
     ...(begun === undefined ? {} : { begun }),

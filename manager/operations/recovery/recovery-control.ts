@@ -23,6 +23,7 @@ import { commit } from '../../api/control-api.ts';
 import { constraintWarnings } from '../../rules/services/service-checks.ts';
 import {
   changeRecovery,
+  helpAfterFailure,
   isRestoring,
   isStorageSuspended,
   isSwarmBackupRunning,
@@ -359,7 +360,7 @@ export function recoveryControl(options: VolumeControlOptions) {
       requireNoRestore(view);
       if (restore?.phase === 'failed') {
         throw failedPrecondition('this swarm cannot take over: its restore has failed', {
-          help: 'repeat skep swarm restore, or give it up with skep swarm restore --cancel',
+          help: helpAfterFailure(restore),
         });
       }
       const resumed = rehearsal === undefined ? [] : describeSuspended(view, rehearsal);

@@ -1,7 +1,14 @@
 // What the rest of the managers has to know about backups of the whole swarm, and about restores from them.
 
 import { createHmac } from 'node:crypto';
-import type { BackupResult, Change, Cluster, Recovery, SwarmBackup } from '../../../lib/domain/objects.ts';
+import type {
+  BackupResult,
+  Change,
+  Cluster,
+  Recovery,
+  SwarmBackup,
+  SwarmRestore,
+} from '../../../lib/domain/objects.ts';
 import { failedPrecondition } from '../../../lib/errors.ts';
 import type { Storage } from '../../../proto/backup-messages.ts';
 import { requireCluster, type StoreView } from '../../store/store.ts';
@@ -112,4 +119,8 @@ export function mayAdopt(
   // An incomplete backup has failed, but was written.
   const written = backup?.last?.backupId ? backup.last : backup?.lastGood;
   return written === undefined ? isRestored : hasUsedKeyOfSwarm(written);
+}
+
+export function helpAfterFailure({ backupId }: Pick<SwarmRestore, 'backupId'>): string {
+  return `repeat skep swarm restore ${backupId.slice(0, 8)}, or give it up with skep swarm restore --cancel`;
 }

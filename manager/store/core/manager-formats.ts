@@ -170,6 +170,7 @@ const FIFTH_FIELDS: FieldPaths = {
     ['description', 'volumeDetails', 'absent'],
     ['description', 'volumeDetails', 'ages'],
     ['description', 'volumeDetails', 'onOwnDisk'],
+    ['description', 'volumeDetails', 'usedRestores'],
     ['description', 'images', 'platform'],
     ['description', 'images', 'programPlatform'],
   ],

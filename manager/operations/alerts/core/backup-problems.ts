@@ -7,7 +7,13 @@ import { shortList } from '../../../../lib/lists.ts';
 import { stackOf } from '../../../../lib/text/labels.ts';
 import { HOUR_MS, MINUTE_MS } from '../../../../lib/text/units.ts';
 import { stackOfVolume } from '../../../rules/owners/volume-owners.ts';
-import { isRestoring, isStorageSuspended, lastGoodOf, recoveryOf } from '../../../rules/swarm/recovery.ts';
+import {
+  helpAfterFailure,
+  isRestoring,
+  isStorageSuspended,
+  lastGoodOf,
+  recoveryOf,
+} from '../../../rules/swarm/recovery.ts';
 import { whyLost } from '../../../rules/volumes/volume-places.ts';
 import { createMountLookup, servicesMounting } from '../../../rules/volumes/volume-users.ts';
 import type { StoreView } from '../../../store/store.ts';
@@ -141,7 +147,7 @@ function restoreCondition(view: StoreView): Condition | undefined {
         summary: 'the restore of a backup has failed',
       },
       ...{ cause: restore.problem ?? '', sinceMs: restore.endedAtMs ?? restore.startedAtMs },
-      help: 'repeat skep swarm restore, or give it up with skep swarm restore --cancel',
+      help: helpAfterFailure(restore),
     };
   }
   if (rehearsal === undefined || isRestoring(view)) return undefined;

@@ -17,6 +17,7 @@ import {
 import type { ObjectTables } from '../../../store/core/indexes.ts';
 import { requireCluster, type StoreView } from '../../../store/store.ts';
 import type { RestoredData, Restoring } from './restored-data.ts';
+import { isContinued } from './restored-settings.ts';
 
 /** So many services always fit in one transaction. */
 const MAX_RESUMED_AT_ONCE = 4;
@@ -94,7 +95,7 @@ function repositoryWith(repository: Repository, suspended: boolean): Repository 
 
 /**
  * Suspends every repository that could deploy over a restored stack. The take-over resumes only those of the backup,
- * because another one may have a different application.
+ * because another one may have a different application, and none that this swarm has removed since.
  */
 export function planRepositories({ view, saved, restore }: Restoring, { services }: RestoredData) {
   const { stack } = restore.choices;
@@ -111,18 +112,19 @@ export function planRepositories({ view, saved, restore }: Restoring, { services
   const addedActive = restored.filter(
     ({ id, spec }) => !view.repositories.has(id) && (!spec.suspended || isSuspended(saved, id)),
   );
+  const [added, removed] = isContinued(view.cluster, saved.cluster) ? [[], addedActive] : [addedActive, []];
   return {
     restored: restored.map((one) => repositoryWith(one, true)),
     changed: [...known, ...unknown].map((one) => repositoryWith(one, true)),
-    resumedIds: [...known, ...addedActive].map(({ id }) => id),
+    resumedIds: [...known, ...added].map(({ id }) => id),
     heldIds: unknown.map(({ id }) => id),
     omissions: followed.filter(isTaken).map(({ spec }) => ({
       what: `the repository of stack ${spec.name}`,
       reason: 'this swarm has its own',
     })),
-    warnings: unknown.map(
+    warnings: [...unknown, ...removed.filter(({ id }) => !isSuspended(view, id))].map(
       ({ spec }) =>
-        `this swarm's repository of stack ${spec.name} is suspended; skep gitops resume ${spec.name} lets it deploy over the restored services`,
+        `the repository of stack ${spec.name} stays suspended after a take-over; skep gitops resume ${spec.name} lets it deploy over the restored services`,
     ),
   };
 }

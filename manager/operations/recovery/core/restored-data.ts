@@ -90,13 +90,16 @@ export function newNodeOf(nodes: NodeMap, oldId: string): Node | undefined {
   return [...nodes].find(([{ id }]) => id === oldId)?.[1];
 }
 
-/** Returns the nodes that have a volume with this name that is not from this restore. */
+/** Returns the nodes that have a volume with this name that is not from this restore, or that others have used since. */
 function existingPlaces({ view, restore }: Restoring, name: string): readonly Node[] {
-  const isOther = (identity: string | undefined): boolean => identity?.startsWith(restore.id) !== true;
+  const hasItsServices = () => restore.hasSettings && createMountLookup(view)(name).length > 0;
+  const isOther = (identity: string | undefined, { description }: Node): boolean =>
+    identity?.startsWith(restore.id) !== true ||
+    (description?.volumeDetails?.usedRestores?.includes(name) === true && !hasItsServices());
   const record = view.volumes.get(name);
-  const isBound = record !== undefined && isOther(record.identity) && whyLost(view, record) === undefined;
-  const owner = isBound ? view.nodes.get(record.nodeId) : undefined;
-  return owner ? [owner] : holdersOf(view, name).filter((holder) => isOther(identityOn(holder, name)));
+  const owner = record && whyLost(view, record) === undefined ? view.nodes.get(record.nodeId) : undefined;
+  if (owner !== undefined && isOther(record?.identity, owner)) return [owner];
+  return holdersOf(view, name).filter((holder) => isOther(identityOn(holder, name), holder));
 }
 
 /** Returns a record whose first task finds or creates the folder. */

@@ -28,6 +28,7 @@ import { type ObjectTables, tablesOf } from '../../../store/core/indexes.ts';
 import { managersHave } from '../../../store/core/manager-formats.ts';
 import { stateFromObjects, viewOfState } from '../../../store/core/memory-state.ts';
 import type { RestoredData, Restoring } from './restored-data.ts';
+import { isContinued } from './restored-settings.ts';
 
 export function isSameOwner(left: Ownership, right: Ownership): boolean {
   return left.isCommon === right.isCommon && left.stack?.toLowerCase() === right.stack?.toLowerCase();
@@ -160,7 +161,7 @@ export function meetsDeployers({ view, saved, restore }: Restoring, ofStack?: st
   const brought = [...saved.repositories.values()].filter(({ spec }) => stack === '' || spec.name === stack);
   return (
     hasGrant(view) ||
-    (stack === '' && hasGrant(saved)) ||
+    (stack === '' && !isContinued(view.cluster, saved.cluster) && hasGrant(saved)) ||
     [...view.repositories.values(), ...brought].some(
       ({ spec }) => isLimitedRepository(spec) && counts(spec.name),
     )

@@ -22,7 +22,7 @@ import { newestFiles, newestNamed } from '../../../rules/files/file-users.ts';
 import { createNetworkRule } from '../../../rules/networks/network-rules.ts';
 import { isSameStack, isShared } from '../../../rules/owners/places.ts';
 import type { Ownership } from '../../../rules/owners/records.ts';
-import { type DecisionContext, requireCluster, type StoreView } from '../../../store/store.ts';
+import type { DecisionContext, StoreView } from '../../../store/store.ts';
 import { servicesOfUsers } from './coverage.ts';
 import type { RestoredData, Restoring } from './restored-data.ts';
 import { describeConflict, isSameOwner, meetsDeployers } from './restored-owners.ts';
@@ -112,8 +112,7 @@ function checkStandIn(
   const chosen = restore.choices.stack;
   if (old.stack !== undefined && (chosen === '' || isSameStack(old.stack, chosen))) {
     if (own.stack !== undefined && !hasSameOwner) throw failedPrecondition(text, { help: remove });
-    if (own.stack === undefined && present.kind === 'network')
-      requireNoStrangers(restoring, restored.id, present, old.stack);
+    if (present.kind === 'network') requireNoStrangers(restoring, restored.id, present, old.stack);
     return [];
   }
   if (hasSameOwner && (stacks.length === 0 || !givesMore(restored, present))) return [];
@@ -238,7 +237,7 @@ function usesShared(
  */
 export function planShares(restoring: Restoring, data: RestoredData): readonly Omission[] {
   const { view, saved, restore } = restoring;
-  const hasEnded = isContinued(requireCluster(view), requireCluster(saved));
+  const hasEnded = isContinued(view.cluster, saved.cluster);
   const isLeftOut = (stack: string) =>
     restore.choices.stack === '' ? hasEnded : isSameStack(stack, restore.choices.stack);
   const missing = accessOf(saved.cluster).shares.filter(

@@ -16,6 +16,7 @@ import { ownProxies as findOwnProxies, labelOwner } from '../../../../lib/servic
 import { stackOf } from '../../../../lib/text/labels.ts';
 import { isSameName } from '../../../../lib/text/same-name.ts';
 import type { Omission } from '../../../../proto/backup-messages.ts';
+import { isShared } from '../../../rules/owners/places.ts';
 import { recoveryOf, withRecovery } from '../../../rules/swarm/recovery.ts';
 import { proxyFactsOfTables, routesOf, whyLabelsUnservedIn } from '../../../rules/web/web-routes.ts';
 import type { ObjectTables } from '../../../store/core/indexes.ts';
@@ -67,9 +68,15 @@ export function withOwnProxies(cluster: Cluster, saved: ObjectTables, stack: str
   return added.length === 0 ? cluster : { ...cluster, ownProxies: { items: [...kept, ...added] } };
 }
 
-/** Reports whether the swarm has made the backup, or has got the accounts of that swarm before. */
-export function isContinued(cluster: Cluster, saved: Cluster): boolean {
-  return [cluster.id, ...recoveryOf({ cluster }).formerClusterIds].includes(saved.id);
+/**
+ * Reports whether the swarm has had the accounts of the backup: it has made it, or was restored from that swarm, which
+ * has not gone on beside its rehearsal.
+ */
+export function isContinued(current: Cluster | undefined, saved: Cluster | undefined): boolean {
+  if (current === undefined || saved === undefined) return false;
+  const { formerClusterIds, rehearsal } = recoveryOf({ cluster: current });
+  const hasGoneOn = rehearsal !== undefined && saved.updatedAtMs > rehearsal.sinceMs;
+  return current.id === saved.id || (formerClusterIds.includes(saved.id) && !hasGoneOn);
 }
 
 function accountsOf(cluster: Cluster): readonly Grantee[] {
@@ -133,7 +140,10 @@ function withAccounts(cluster: Cluster, saved: Cluster): Omit<RestoredSettings, 
       tokens: [...own.tokens, ...added.tokens],
       contexts: [...own.contexts, ...added.contexts],
       grants: [...own.grants, ...added.grants],
-      shares: [...own.shares, ...added.shares],
+      shares: [
+        ...own.shares,
+        ...added.shares.filter(({ stack, kind, name }) => !isShared({ cluster }, stack, kind, name)),
+      ],
       ...(signOn && { signOn }),
     },
   );

@@ -253,6 +253,21 @@ describe('the volumes of a restore', () => {
     );
   });
 
+  it('do not count as restored by a failed restore once something else has used them', () => {
+    const first = plan(old, ONE_NEW);
+    const identities = { db: first.volumes[0]?.identity ?? '' };
+    const swarmWith = (usedRestores: readonly string[]) => [
+      ...NEW,
+      host('x', ['db'], { description: { volumeDetails: { identities, onStorage: [], usedRestores } } }),
+    ];
+    assert.deepEqual(plan(old, swarmWith([])).volumes, first.volumes);
+    for (const hasSettings of [false, true])
+      assert.throws(() => plan(old, swarmWith(['db']), { hasSettings }), /already has a volume db/);
+    assert.match(notes(plan(old, swarmWith(['db']), { keepsVolumes: true })), /volume db stays as it is/);
+    const running = after(swarmWith(['db']), first);
+    assert.deepEqual(plan(old, running, { hasSettings: true }).volumes, first.volumes);
+  });
+
   it('get the tasks that had them, if each node has its own', () => {
     const web = app('web', ['cache'], { mode: { kind: 'replicated', replicas: 2 } });
     const tasks = ['b', 'a'].map((nodeId, index) =>

@@ -114,6 +114,7 @@ describe('a network, secret or config with the name of one in the backup', () =>
         () => restoreInto(old, [swarm('bill', []), ...OLD.slice(1), objectOf(kind, 'saved', 'core')], ''),
         /has ended/,
       );
+      restoreInto(old, [cluster({ id: 'old' }), ...OLD.slice(1), objectOf(kind, 'saved', 'core')], '');
       into(swarm('bill', [share]));
       into(swarm('shop', []));
     }
@@ -130,6 +131,10 @@ describe('a network, secret or config with the name of one in the backup', () =>
     restoreInto(old, [sharing, ...NEW.slice(1), ...present], 'bill');
     const restoredBefore = app('zed_db', [], { networks: ['saved'], labels: user.spec.labels });
     restoreInto([...old, restoredBefore], [...WITH_DEPLOYER, ...present], 'bill');
+    assert.throws(
+      () => restoreInto(old, [...NEW, objectOf('network', 'present', 'bill'), user], 'bill'),
+      refusal,
+    );
     const wasElsewhere = app('zed_db', [], { labels: user.spec.labels });
     assert.throws(() => restoreInto([...old, wasElsewhere], [...NEW, ...present], 'bill'), refusal);
   });

@@ -72,6 +72,12 @@ for (const stack of ['', 'bill']) {
       assert.match(text, /skep gitops resume bill/);
     });
 
+    it('waits for a user if the swarm has removed it since its backup', () => {
+      const { states, text } = restore([SAVED], [], stack, OLD);
+      assert.deepEqual(states, [[], []]);
+      assert.match(text, /skep gitops resume bill/);
+    });
+
     it('leaves those of other stacks alone', () => {
       const shop = { ...repository('shop'), id: 'shop' };
       assert.deepEqual(restore([], [shop], stack).states, [['shop'], ['shop']]);

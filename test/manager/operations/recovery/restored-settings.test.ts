@@ -127,6 +127,14 @@ describe('the settings of a restore', () => {
     );
   });
 
+  it('include the accounts that the old swarm has got since a rehearsal', () => {
+    const share = { kind: 'port', name: '25', stack: 'shop', createdAtMs: 0 } as const;
+    const standby = after(ONE_NEW, plan(oldWith({ access: { ...access('ada'), shares: [share] } }), ONE_NEW));
+    const later = oldWith({ access: { ...access('ada', 'bob'), shares: [share] }, updatedAtMs: NOW_MS + 1 });
+    const [next] = plan(later, standby).settings;
+    assert.deepEqual([usersOf(next).map(({ name }) => name), next.access?.shares], [['ada', 'bob'], [share]]);
+  });
+
   it('replace an unused key for backups, and say so', () => {
     assert.match(
       notes(plan(oldWith({}), [cluster({ backupKey: 'the-new-key' }), host('x')])),
