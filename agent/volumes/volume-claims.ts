@@ -272,6 +272,7 @@ export function describeVolumes(all: readonly Volume[]): Pick<NodeDescription, '
     return { name, stampMs: newestStampMs(backups), ...(newerBackupId && { newerBackupId }) };
   });
   const onOwnDisk = complete.filter(isOnOwnDisk).map(({ name }) => name);
+  const unusedRestores = complete.filter(({ restored }) => restored === 'unused').map(({ name }) => name);
   const usedRestores = complete.filter(({ restored }) => restored === 'used').map(({ name }) => name);
   return {
     volumes: complete.map(({ name }) => name),
@@ -279,6 +280,7 @@ export function describeVolumes(all: readonly Volume[]): Pick<NodeDescription, '
       identities: Object.fromEntries(identities),
       onStorage: complete.filter(hasStorage).map(({ name }) => name),
       ...(onOwnDisk.length > 0 && { onOwnDisk }),
+      ...(unusedRestores.length > 0 && { unusedRestores }),
       ...(usedRestores.length > 0 && { usedRestores }),
       ...(absent.length > 0 && { absent }),
       ...(ages.length > 0 && { ages }),

@@ -57,6 +57,12 @@ export async function replaceRecord(table: VolumeTable, name: string, record: Vo
   if (name !== record.name) table.listeners.call(record.name, true);
 }
 
+/** Records that the files of a restored volume may no longer be those of the backup. Call it before they can change. */
+export async function noteUse(table: VolumeTable, name: string): Promise<void> {
+  const record = find(table, name);
+  if (record.restored === 'unused') await replaceRecord(table, name, { ...record, restored: 'used' });
+}
+
 /** Gives the volume an identity if it has none. With `isForService`, also records that a service uses it. */
 async function identify(table: VolumeTable, name: string, isForService: boolean): Promise<IdentifiedFolder> {
   const record = find(table, name);
@@ -95,6 +101,7 @@ async function replaceContent(
   make: MakeContent,
 ): Promise<void> {
   const { disk } = table;
+  await noteUse(table, name);
   const record = find(table, name);
   if (isUsed(table, name)) {
     throw new SkepError('FAILED_PRECONDITION', `cannot restore volume ${name}: it is in use`, {
@@ -150,6 +157,7 @@ function asCopy({
   identity: _,
   isOfService: _isOfService,
   backups: _backups,
+  restored: _restored,
   ...record
 }: VolumeRecord): VolumeRecord {
   return record;

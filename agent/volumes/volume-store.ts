@@ -19,7 +19,7 @@ import {
 import type { VolumeUser, WantedVolume } from './core/wanted-volume.ts';
 import { adoptCover, endCover, keepForGood, noteSeed, pathsOutside } from './covers.ts';
 import { uncoverFolders } from './inner-folders.ts';
-import { finishRestores, replaceRecord, type VolumeContent, volumeContent } from './volume-content.ts';
+import { finishRestores, noteUse, type VolumeContent, volumeContent } from './volume-content.ts';
 import { openVolumeFolder, type VolumeFolder } from './volume-folder.ts';
 import { recheck, recheckAll, requireData, requireDiskOfVolumes } from './volume-presence.ts';
 import {
@@ -168,8 +168,7 @@ async function holdVolume(
   }
   if (isNew && hasStorage(record)) await requireData(context, name);
   await context.storage.mount(record, user.secretOf);
-  if (record.restored === 'unused')
-    await replaceRecord(context, name, { ...find(context, name), restored: 'used' });
+  await noteUse(context, name);
   const isShared = usersOf(context, name).some((other) => other.taskId !== user.taskId);
   if (wanted.copiesImage && !isArriving && !isShared && (await context.disk.isEmpty(name))) {
     await context.disk

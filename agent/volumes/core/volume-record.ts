@@ -29,7 +29,7 @@ export interface VolumeRecord {
   readonly identity?: string;
   /** True once a service has used the volume, or the managers have chosen it for one. */
   readonly isOfService?: boolean;
-  /** Set if the restore of a swarm has made the volume. It is `used` once a container has had it. */
+  /** Set if the restore of a swarm has made the volume. It is `used` once a container has had it, or its files were replaced. */
   readonly restored?: 'unused' | 'used';
   /** The options of the storage that is mounted while the volume is in use; absent for a folder of the node. */
   readonly options?: Labels;

@@ -121,6 +121,7 @@ export function mayAdopt(
   return written === undefined ? isRestored : hasUsedKeyOfSwarm(written);
 }
 
-export function helpAfterFailure({ backupId }: Pick<SwarmRestore, 'backupId'>): string {
-  return `repeat skep swarm restore ${backupId.slice(0, 8)}, or give it up with skep swarm restore --cancel`;
+export function helpAfterFailure({ backupId, choices }: Pick<SwarmRestore, 'backupId' | 'choices'>): string {
+  const stack = choices.stack === '' ? '' : ` --stack ${choices.stack}`;
+  return `repeat skep swarm restore ${backupId.slice(0, 8)}${stack}, or give it up with skep swarm restore --cancel`;
 }

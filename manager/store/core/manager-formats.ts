@@ -145,6 +145,7 @@ const FIFTH_FIELDS: FieldPaths = {
     ['recovery', 'backups', 'last', 'stamps'],
     ['recovery', 'backups', 'lastGood', 'stamps'],
     ['recovery', 'backups', 'verification'],
+    ['recovery', 'rehearsal', 'taken'],
   ],
   node: [
     ['behindSinceMs'],
@@ -170,6 +171,7 @@ const FIFTH_FIELDS: FieldPaths = {
     ['description', 'volumeDetails', 'absent'],
     ['description', 'volumeDetails', 'ages'],
     ['description', 'volumeDetails', 'onOwnDisk'],
+    ['description', 'volumeDetails', 'unusedRestores'],
     ['description', 'volumeDetails', 'usedRestores'],
     ['description', 'images', 'platform'],
     ['description', 'images', 'programPlatform'],

@@ -22,3 +22,20 @@ it('a node reports for good that a container has had a restored volume', {
   store.release('t1');
   assert.deepEqual([used(), used(await place.open())], [['data'], ['data']]);
 });
+
+it('a node vouches for a restored volume only until its files are replaced', {
+  skip: reasonToSkip(),
+}, async (test) => {
+  const { place, store, backUp, restore } = await openNode(test);
+  const reported = (volumes = store) => {
+    const { unusedRestores, usedRestores } = describeVolumes(volumes.list()).volumeDetails ?? {};
+    return [unusedRestores, usedRestores];
+  };
+  const { backupId } = await backUp();
+  await store.remove('data', { force: false });
+  await restore({ identity: 'of-a-restore', backupId });
+  assert.deepEqual(reported(), [['data'], undefined]);
+  await restore({ backupId });
+  for (const volumes of [store, await place.open()])
+    assert.deepEqual(reported(volumes), [undefined, ['data']]);
+});

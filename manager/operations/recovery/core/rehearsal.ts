@@ -16,8 +16,8 @@ import {
 } from '../../../rules/swarm/recovery.ts';
 import type { ObjectTables } from '../../../store/core/indexes.ts';
 import { requireCluster, type StoreView } from '../../../store/store.ts';
+import { isContinued } from './later-restores.ts';
 import type { RestoredData, Restoring } from './restored-data.ts';
-import { isContinued } from './restored-settings.ts';
 
 /** So many services always fit in one transaction. */
 const MAX_RESUMED_AT_ONCE = 4;
@@ -33,6 +33,7 @@ export function withRehearsal(
   const isWhole = rehearsal.isWhole || added.isWhole;
   const merged = {
     ...rehearsal,
+    ...(added.taken && { taken: added.taken }),
     isWhole,
     storages: both('storages'),
     volumes: both('volumes'),

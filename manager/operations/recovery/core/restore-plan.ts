@@ -47,6 +47,7 @@ import { isSameRecord, planOwners } from './restored-owners.ts';
 import { planShares } from './restored-references.ts';
 import { planServices } from './restored-services.ts';
 import {
+  type RestoredSettings,
   requireProtection,
   requireUnservedLabels,
   restoredSettings,
@@ -258,11 +259,11 @@ function planSettings(
   if (!restore.choices.allowsUnprotected) requireProtection(current, old);
   if (isWhole && old.backupKey !== undefined) setBackupKeyRule(view, old.backupKey);
   const key = added.volumes.length > 0 && old.backupKey !== undefined ? { backupKey: old.backupKey } : {};
-  const { cluster, channelIds, omissions } =
+  const { cluster, channelIds, taken, omissions }: RestoredSettings =
     isWhole && !restore.hasSettings
       ? restoredSettings(current, old, restore)
       : { cluster: { ...key, ...current }, channelIds: [], omissions: [] };
-  const rehearsal = { ...added, isWhole, ids: [...added.ids, ...channelIds] };
+  const rehearsal = { ...added, isWhole, ids: [...added.ids, ...channelIds], ...(taken && { taken }) };
   return {
     cluster: withRecovery(
       withSavedPaths(cluster, saved, restore.choices.stack),
@@ -347,7 +348,6 @@ export function planRestore(restoring: Restoring, context: DecisionContext): Pla
   const missing = services.filter(({ id }) => !view.services.has(id));
   restoringChanges(view, missing, ids);
   const puts = services.map((object) => ({ kind: 'put', object }) as const);
-  if (!isWhole && !restore.choices.allowsUnprotected) requireUnservedLabels(view, saved, puts);
   const storages = [...backups, ...(isWhole ? recoveryOf(saved).backups : [])].map(({ spec }) => spec.to);
   const settings = planSettings(restoring, services, {
     sinceMs: context.nowMs,
@@ -362,6 +362,11 @@ export function planRestore(restoring: Restoring, context: DecisionContext): Pla
         .map(({ id }) => id),
     ],
   });
+  const [labels, oldLabels] = [settings.cluster, saved.cluster].map(
+    (one) => one?.spec.ingress?.traefikLabels,
+  );
+  if (!restore.choices.allowsUnprotected && (!isWhole || labels !== oldLabels))
+    requireUnservedLabels(isWhole ? { ...view, cluster: settings.cluster } : view, saved, puts);
   if (!isWhole && restore.choices.takesOver) {
     const ownIds = [...services, ...repositories.restored, ...certificates].map(({ id }) => id);
     requireNoOtherRehearsal(view, restore.choices.stack, {

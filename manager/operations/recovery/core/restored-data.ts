@@ -17,6 +17,7 @@ import { slotsOf } from '../../../../lib/services/task-volumes.ts';
 import { isOnMachine } from '../../../../lib/services/volume-mounts.ts';
 import { stackOf } from '../../../../lib/text/labels.ts';
 import type { Omission } from '../../../../proto/backup-messages.ts';
+import { isRestoring } from '../../../rules/swarm/recovery.ts';
 import { nodeVolumesNamed, specOfVolume } from '../../../rules/volumes/node-volumes.ts';
 import {
   holdersOf,
@@ -90,12 +91,21 @@ export function newNodeOf(nodes: NodeMap, oldId: string): Node | undefined {
   return [...nodes].find(([{ id }]) => id === oldId)?.[1];
 }
 
-/** Returns the nodes that have a volume with this name that is not from this restore, or that others have used since. */
-function existingPlaces({ view, restore }: Restoring, name: string): readonly Node[] {
-  const hasItsServices = () => restore.hasSettings && createMountLookup(view)(name).length > 0;
-  const isOther = (identity: string | undefined, { description }: Node): boolean =>
-    identity?.startsWith(restore.id) !== true ||
-    (description?.volumeDetails?.usedRestores?.includes(name) === true && !hasItsServices());
+/**
+ * Reports whether a folder that this restore has made still has the files of the backup, or serves its services. After
+ * a failure, the node has to confirm that, which those of 0.4.0 cannot.
+ */
+function isAsRestored({ view, saved, restore }: Restoring, name: string, { description }: Node): boolean {
+  const { unusedRestores = [], usedRestores = [] } = description?.volumeDetails ?? {};
+  if (isRestoring(view) ? !usedRestores.includes(name) : unusedRestores.includes(name)) return true;
+  return restore.hasSettings && createMountLookup(view)(name).some(({ id }) => saved.services.has(id));
+}
+
+/** Returns the nodes that have a volume with this name that is not as this restore has left it. */
+function existingPlaces(restoring: Restoring, name: string): readonly Node[] {
+  const { view, restore } = restoring;
+  const isOther = (identity: string | undefined, node: Node): boolean =>
+    identity?.startsWith(restore.id) !== true || !isAsRestored(restoring, name, node);
   const record = view.volumes.get(name);
   const owner = record && whyLost(view, record) === undefined ? view.nodes.get(record.nodeId) : undefined;
   if (owner !== undefined && isOther(record?.identity, owner)) return [owner];

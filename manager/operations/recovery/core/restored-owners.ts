@@ -27,8 +27,8 @@ import { createMountLookup } from '../../../rules/volumes/volume-users.ts';
 import { type ObjectTables, tablesOf } from '../../../store/core/indexes.ts';
 import { managersHave } from '../../../store/core/manager-formats.ts';
 import { stateFromObjects, viewOfState } from '../../../store/core/memory-state.ts';
+import { isContinued } from './later-restores.ts';
 import type { RestoredData, Restoring } from './restored-data.ts';
-import { isContinued } from './restored-settings.ts';
 
 export function isSameOwner(left: Ownership, right: Ownership): boolean {
   return left.isCommon === right.isCommon && left.stack?.toLowerCase() === right.stack?.toLowerCase();

@@ -23,10 +23,11 @@ import { createNetworkRule } from '../../../rules/networks/network-rules.ts';
 import { isSameStack, isShared } from '../../../rules/owners/places.ts';
 import type { Ownership } from '../../../rules/owners/records.ts';
 import type { DecisionContext, StoreView } from '../../../store/store.ts';
+import { shareEntry } from './cluster-entries.ts';
 import { servicesOfUsers } from './coverage.ts';
+import { isContinued, wasTaken } from './later-restores.ts';
 import type { RestoredData, Restoring } from './restored-data.ts';
 import { describeConflict, isSameOwner, meetsDeployers } from './restored-owners.ts';
-import { isContinued } from './restored-settings.ts';
 
 export type StoredFile = Secret | Config;
 type Referenced = Network | StoredFile;
@@ -237,22 +238,23 @@ function usesShared(
  */
 export function planShares(restoring: Restoring, data: RestoredData): readonly Omission[] {
   const { view, saved, restore } = restoring;
-  const hasEnded = isContinued(view.cluster, saved.cluster);
-  const isLeftOut = (stack: string) =>
-    restore.choices.stack === '' ? hasEnded : isSameStack(stack, restore.choices.stack);
+  const hasEnded = (share: Share) =>
+    isContinued(view.cluster, saved.cluster) || wasTaken(view.cluster, shareEntry(share));
+  const isLeftOut = (share: Share) =>
+    restore.choices.stack === '' ? hasEnded(share) : isSameStack(share.stack, restore.choices.stack);
   const missing = accessOf(saved.cluster).shares.filter(
-    ({ kind, name, stack }) => isLeftOut(stack) && !isShared(view, stack, kind, name),
+    (share) => isLeftOut(share) && !isShared(view, share.stack, share.kind, share.name),
   );
   return missing.map((share) => {
     const what = `the share of ${share.kind} ${share.name}`;
     const command = `skep share add ${share.kind} ${share.name} --stack ${share.stack}`;
-    if (hasEnded && meetsDeployers(restoring, share.stack) && usesShared(restoring, data, share))
+    if (hasEnded(share) && meetsDeployers(restoring, share.stack) && usesShared(restoring, data, share))
       throw failedPrecondition(`${what} has ended, and the restored services need it`, {
         help: `first run ${command}`,
       });
     return {
       what,
-      reason: `${hasEnded ? 'it has ended' : 'a single stack brings none'}; the stack's deployers need ${command}`,
+      reason: `${hasEnded(share) ? 'it has ended' : 'a single stack brings none'}; the stack's deployers need ${command}`,
     };
   });
 }

@@ -4,14 +4,23 @@
 import {
   accessOf,
   contextsOf,
-  isSameGrantee,
   usersOf,
   withAccess,
   withoutAccount,
 } from '../../../../lib/access/accounts.ts';
-import type { Change, Cluster, Grantee, SwarmBackup, SwarmRestore } from '../../../../lib/domain/objects.ts';
+import type {
+  Change,
+  Cluster,
+  ClusterSpec,
+  Grantee,
+  IngressSpec,
+  SwarmBackup,
+  SwarmRestore,
+  TakenEntries,
+} from '../../../../lib/domain/objects.ts';
 import { failedPrecondition } from '../../../../lib/errors.ts';
 import { whyLabelsUnserved } from '../../../../lib/ingress/unserved-labels.ts';
+import { isSameData } from '../../../../lib/same-data.ts';
 import { ownProxies as findOwnProxies, labelOwner } from '../../../../lib/services/own-proxies.ts';
 import { stackOf } from '../../../../lib/text/labels.ts';
 import { isSameName } from '../../../../lib/text/same-name.ts';
@@ -21,10 +30,13 @@ import { recoveryOf, withRecovery } from '../../../rules/swarm/recovery.ts';
 import { proxyFactsOfTables, routesOf, whyLabelsUnservedIn } from '../../../rules/web/web-routes.ts';
 import type { ObjectTables } from '../../../store/core/indexes.ts';
 import type { StoreView } from '../../../store/store.ts';
+import { INGRESS_SETTINGS, ingressOf, middlewareOf, NO_INGRESS, SWARM_SETTINGS } from './cluster-entries.ts';
+import { type Division, describeDifferences, divideEntries, isContinued } from './later-restores.ts';
 
 export interface RestoredSettings {
   readonly cluster: Cluster;
   readonly channelIds: readonly string[];
+  readonly taken?: TakenEntries;
   readonly omissions: readonly Omission[];
 }
 
@@ -51,7 +63,7 @@ export function requireUnservedLabels(
   const routes = routesOf(view, changes);
   if (!changes.some((change) => change.kind === 'put' && routes.get(change.object.id)?.rules.size)) return;
   throw failedPrecondition(
-    `this swarm would serve the stack's Traefik labels, and the old one did not: ${reason}`,
+    `this swarm would serve the restored Traefik labels, and the old one did not: ${reason}`,
     {
       help: 'first restore the proxy or run skep swarm update --traefik-labels ignore, or serve them with --allow-unprotected',
     },
@@ -68,17 +80,6 @@ export function withOwnProxies(cluster: Cluster, saved: ObjectTables, stack: str
   return added.length === 0 ? cluster : { ...cluster, ownProxies: { items: [...kept, ...added] } };
 }
 
-/**
- * Reports whether the swarm has had the accounts of the backup: it has made it, or was restored from that swarm, which
- * has not gone on beside its rehearsal.
- */
-export function isContinued(current: Cluster | undefined, saved: Cluster | undefined): boolean {
-  if (current === undefined || saved === undefined) return false;
-  const { formerClusterIds, rehearsal } = recoveryOf({ cluster: current });
-  const hasGoneOn = rehearsal !== undefined && saved.updatedAtMs > rehearsal.sinceMs;
-  return current.id === saved.id || (formerClusterIds.includes(saved.id) && !hasGoneOn);
-}
-
 function accountsOf(cluster: Cluster): readonly Grantee[] {
   const { tokens, grants } = accessOf(cluster);
   return [
@@ -90,32 +91,25 @@ function accountsOf(cluster: Cluster): readonly Grantee[] {
 }
 
 /** Returns why an account of the backup would be somebody else in this swarm, or could not log in. */
-function whyLeftOut(cluster: Cluster, { kind, name }: Grantee): string | undefined {
-  if (kind === 'group') return accessOf(cluster).signOn && 'this swarm has its own sign-on';
-  if (kind === 'context' && contextsOf(cluster).length > 0)
+function whyLeftOut(cluster: Cluster, saved: Cluster, { kind, name }: Grantee): string | undefined {
+  const { signOn } = accessOf(cluster);
+  if (kind === 'group')
+    return signOn && !isSameData(signOn, accessOf(saved).signOn)
+      ? 'this swarm has its own sign-on'
+      : undefined;
+  const hasSameRoot = isSameData(cluster.dockerAccess?.authority, saved.dockerAccess?.authority);
+  if (kind === 'context' && contextsOf(cluster).length > 0 && !hasSameRoot)
     return 'this swarm has its own contexts, with another root';
   const isTaken = accountsOf(cluster).some((other) => other.kind === kind && isSameName(other.name, name));
   return isTaken ? 'this swarm has one with this name' : undefined;
 }
 
-const REVOKED = 'it may have been removed on purpose, so add it again if it is needed';
-
-/** Only this swarm knows whose access has ended since the backup. */
-function withOwnAccounts(cluster: Cluster, saved: Cluster): Omit<RestoredSettings, 'channelIds'> {
-  const own = accountsOf(cluster);
-  const names = accountsOf(saved)
-    .filter((account) => !own.some((other) => isSameGrantee(other, account)))
-    .map(({ kind, name }) => `${kind} ${name}`);
-  const signOn = accessOf(saved).signOn && !accessOf(cluster).signOn ? ['sign-on'] : [];
-  return { cluster, omissions: [...new Set(names), ...signOn].map((what) => ({ what, reason: REVOKED })) };
-}
-
 /** Adds the accounts of the backup. Those that the swarm has keep working, so that the user is not locked out. */
-function withAccounts(cluster: Cluster, saved: Cluster): Omit<RestoredSettings, 'channelIds'> {
+function withAccounts(cluster: Cluster, saved: Cluster): Pick<RestoredSettings, 'cluster' | 'omissions'> {
   const omissions = new Map<string, Omission>();
   let old = saved;
   for (const account of accountsOf(saved)) {
-    const reason = whyLeftOut(cluster, account);
+    const reason = whyLeftOut(cluster, saved, account);
     if (reason === undefined) continue;
     const what = `${account.kind} ${account.name}`;
     omissions.set(what, { what, reason });
@@ -128,12 +122,13 @@ function withAccounts(cluster: Cluster, saved: Cluster): Omit<RestoredSettings, 
   const users = [...(cluster.dashboardAccess?.users ?? []), ...(old.dashboardAccess?.users ?? [])];
   const dockerAccess =
     contextsOf(cluster).length > 0 ? cluster.dockerAccess : (old.dockerAccess ?? cluster.dockerAccess);
+  const contexts = [...(cluster.dockerAccess?.contexts ?? []), ...(old.dockerAccess?.contexts ?? [])];
   const signOn = own.signOn ?? added.signOn;
   const merged = withAccess(
     {
       ...cluster,
       ...(authority && { dashboardAccess: { authority, users } }),
-      ...(dockerAccess && { dockerAccess }),
+      ...(dockerAccess && { dockerAccess: { ...dockerAccess, contexts } }),
     },
     {
       users: [...own.users, ...added.users],
@@ -160,54 +155,94 @@ function restoredBackup(
   return isReplaced ? { ...backup, environment } : backup;
 }
 
-export function restoredSettings(current: Cluster, saved: Cluster, restore: SwarmRestore): RestoredSettings {
-  const isOwn = isContinued(current, saved);
-  const { cluster, omissions } = isOwn ? withOwnAccounts(current, saved) : withAccounts(current, saved);
-  const {
-    defaultAddressPools: _pools,
-    defaultAddressPoolMaskLength: _length,
-    defaultAddressPool6: _pool6,
-    ...rest
-  } = saved.spec;
-  const { dataPathPort: _port, autolockManagers: _autolock, encrypt: _encrypt, ...settings } = rest;
-  const { acmeAccounts, dashboardProxyKey, backupKey } = saved;
-  const own = cluster.alerting ?? { channels: [], silences: [] };
-  const isTaken = (name: string): boolean => own.channels.some((channel) => isSameName(channel.name, name));
-  const oldChannels = saved.alerting?.channels ?? [];
+/** Gives `target` the field of `source`, or removes it if that has none. */
+function withField<Fields extends object>(target: Fields, source: Fields, field: keyof Fields): Fields {
+  const next = { ...target, [field]: source[field] };
+  if (source[field] === undefined) delete next[field];
+  return next;
+}
+
+/** The backup wins, unless a rehearsal has changed the setting. One that it has not set stays as the user has. */
+function restoredSpec({ own, offered, isSettingChanged }: Division): ClusterSpec {
+  const isTaken = (name: string, value: unknown) => !(isSettingChanged.get(name) ?? value === undefined);
+  const [ours, theirs] = [ingressOf(own), ingressOf(offered)];
+  const replaced = new Set(Object.keys(theirs.middlewares).map(middlewareOf));
+  const kept = Object.entries(ours.middlewares).filter(([label]) => !replaced.has(middlewareOf(label)));
+  let ingress: IngressSpec = {
+    ...ours,
+    trustedProxies: [...new Set([...ours.trustedProxies, ...theirs.trustedProxies])],
+    entryPoints: { ...ours.entryPoints, ...theirs.entryPoints },
+    middlewares: { ...Object.fromEntries(kept), ...theirs.middlewares },
+  };
+  for (const [field, name] of INGRESS_SETTINGS)
+    if (isTaken(name, theirs[field])) ingress = withField(ingress, theirs, field);
+  let spec = own.spec.ingress || !isSameData(ingress, NO_INGRESS) ? { ...own.spec, ingress } : own.spec;
+  for (const [field, name] of SWARM_SETTINGS)
+    if (isTaken(name, offered.spec[field])) spec = withField(spec, offered.spec, field);
+  return spec;
+}
+
+/** Adds the accounts, settings, channels and storages that the backup offers. */
+function withEntries(division: Division, restore: SwarmRestore): RestoredSettings {
+  const { offered, taken } = division;
+  const { cluster, omissions } = withAccounts(division.own, offered);
+  const spec = restoredSpec(division);
+  const { acmeAccounts, dashboardProxyKey } = offered;
+  const alerting = cluster.alerting ?? { channels: [], silences: [] };
+  const hasChannel = (name: string) => alerting.channels.some((channel) => isSameName(channel.name, name));
+  const oldChannels = offered.alerting?.channels ?? [];
   const channels = oldChannels
-    .filter(({ name }) => !isOwn && !isTaken(name))
+    .filter(({ name }) => !hasChannel(name))
     .map(({ failure: _, ...channel }) => channel);
-  const [recovery, old] = [recoveryOf({ cluster }), recoveryOf({ cluster: saved })];
-  const backups = old.backups
-    .filter(({ spec }) => recovery.backups.every((other) => other.spec.to !== spec.to))
+  const recovery = recoveryOf({ cluster });
+  const backups = recoveryOf({ cluster: offered })
+    .backups.filter(({ spec }) => recovery.backups.every((other) => other.spec.to !== spec.to))
     .map((backup) => restoredBackup(backup, restore));
   const restored: Cluster = {
     ...cluster,
-    spec: { ...cluster.spec, ...settings },
-    ...(acmeAccounts && { acmeAccounts }),
+    spec,
+    ...(acmeAccounts && isSameData(spec.acme, offered.spec.acme) && { acmeAccounts }),
     ...(dashboardProxyKey && { dashboardProxyKey }),
-    ...(backupKey && { backupKey }),
-    ...(channels.length > 0 && { alerting: { ...own, channels: [...own.channels, ...channels] } }),
+    ...(channels.length > 0 && { alerting: { ...alerting, channels: [...alerting.channels, ...channels] } }),
   };
   return {
-    cluster: withRecovery(restored, {
-      ...recovery,
-      backups: [...recovery.backups, ...backups],
-      formerClusterIds: [...new Set([...recovery.formerClusterIds, ...old.formerClusterIds, saved.id])],
-    }),
+    cluster: withRecovery(restored, { ...recovery, backups: [...recovery.backups, ...backups] }),
     channelIds: channels.map(({ id }) => id),
+    taken,
     omissions: [
       ...omissions,
+      ...oldChannels
+        .filter(({ name }) => hasChannel(name))
+        .map(({ name }) => ({ what: `channel ${name}`, reason: 'this swarm has one with this name' })),
+    ],
+  };
+}
+
+export function restoredSettings(current: Cluster, saved: Cluster, restore: SwarmRestore): RestoredSettings {
+  const { cluster, omissions, ...added }: RestoredSettings = isContinued(current, saved)
+    ? { cluster: current, channelIds: [], omissions: [] }
+    : withEntries(divideEntries(current, saved), restore);
+  const { backupKey } = saved;
+  const recovery = recoveryOf({ cluster });
+  const formerIds = [
+    ...recovery.formerClusterIds,
+    ...recoveryOf({ cluster: saved }).formerClusterIds,
+    saved.id,
+  ];
+  const named = new Set(omissions.map(({ what }) => what));
+  return {
+    ...added,
+    cluster: withRecovery(
+      { ...cluster, ...(backupKey && { backupKey }) },
+      { ...recovery, formerClusterIds: [...new Set(formerIds)] },
+    ),
+    omissions: [
+      ...omissions,
+      ...describeDifferences(current, saved, cluster).filter(({ what }) => !named.has(what)),
       ...(saved.addresses?.items ?? []).map(({ spec }) => ({
         what: `address ${spec.name}`,
         reason: 'the old swarm may still have it; take it with skep address add',
       })),
-      ...oldChannels
-        .filter(({ name }) => (isOwn ? !isTaken(name) : isTaken(name)))
-        .map(({ name }) => ({
-          what: `channel ${name}`,
-          reason: isOwn ? REVOKED : 'this swarm has one with this name',
-        })),
     ],
   };
 }

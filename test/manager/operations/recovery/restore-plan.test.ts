@@ -14,7 +14,6 @@ import { MAX_ENTRY_BYTES } from '../../../../manager/store/core/pending-entry.ts
 import { transactionCodec } from '../../../../proto/messages.ts';
 import { NOW_MS, network, nodeImage, port, task, viewOf, WEB_1, WEB_2 } from '../../api/cluster-samples.ts';
 import {
-  after,
   app,
   bound,
   host,
@@ -242,32 +241,6 @@ describe('the volumes of a restore', () => {
     assert.throws(() => requireUsableNodes(view, {}), /would leave out y/);
   });
 
-  it('are recognized when it continues', () => {
-    const first = plan(old, ONE_NEW);
-    const volumeDetails = { identities: { db: first.volumes[0]?.identity ?? '' }, onStorage: [] };
-    const present = after([...NEW, host('x', ['db'], { description: { volumeDetails } })], first);
-    assert.deepEqual(plan(old, present, { hasSettings: true }).volumes, first.volumes);
-    assert.throws(
-      () => plan(old, present),
-      /only restored into a swarm without services, and this one has db/,
-    );
-  });
-
-  it('do not count as restored by a failed restore once something else has used them', () => {
-    const first = plan(old, ONE_NEW);
-    const identities = { db: first.volumes[0]?.identity ?? '' };
-    const swarmWith = (usedRestores: readonly string[]) => [
-      ...NEW,
-      host('x', ['db'], { description: { volumeDetails: { identities, onStorage: [], usedRestores } } }),
-    ];
-    assert.deepEqual(plan(old, swarmWith([])).volumes, first.volumes);
-    for (const hasSettings of [false, true])
-      assert.throws(() => plan(old, swarmWith(['db']), { hasSettings }), /already has a volume db/);
-    assert.match(notes(plan(old, swarmWith(['db']), { keepsVolumes: true })), /volume db stays as it is/);
-    const running = after(swarmWith(['db']), first);
-    assert.deepEqual(plan(old, running, { hasSettings: true }).volumes, first.volumes);
-  });
-
   it('get the tasks that had them, if each node has its own', () => {
     const web = app('web', ['cache'], { mode: { kind: 'replicated', replicas: 2 } });
     const tasks = ['b', 'a'].map((nodeId, index) =>
@@ -464,7 +437,7 @@ describe('the restore of sites behind a proxy', () => {
   const old = oldWith({}, edge, app('web', [], { labels }));
 
   it('does not serve them without it, unless the user accepts that', () => {
-    assert.throws(() => plan(old, ONE_NEW, { stack: 'shop' }), /would serve the stack's Traefik labels/);
+    assert.throws(() => plan(old, ONE_NEW, { stack: 'shop' }), /would serve the restored Traefik labels/);
     assert.ok(restoredService(plan(old, [...ONE_NEW, edge], { stack: 'shop' }), 'web'));
     assert.ok(restoredService(plan(old, ONE_NEW, { stack: 'shop', allowsUnprotected: true }), 'web'));
   });

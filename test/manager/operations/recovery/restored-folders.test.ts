@@ -1,10 +1,63 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import type { StoreObject } from '../../../../lib/domain/objects.ts';
 import type { Plan } from '../../../../manager/operations/recovery/core/restore-plan.ts';
-import { task } from '../../api/cluster-samples.ts';
-import { app, bound, boundEarlier, host, NEW, notes, OLD, plan, restored } from './old-swarm.ts';
+import { cluster, task } from '../../api/cluster-samples.ts';
+import {
+  after,
+  app,
+  bound,
+  boundEarlier,
+  host,
+  NEW,
+  notes,
+  OLD,
+  ONE_NEW,
+  plan,
+  restored,
+  restoreWith,
+} from './old-swarm.ts';
 
 const places = ({ volumes }: Plan) => volumes.map(({ part, nodeId }) => `${part.nodeId}>${nodeId}`).sort();
+
+describe('the volumes that a restore has brought', () => {
+  const old = [...OLD, host('a', ['db']), bound('db', 'a'), app('db', ['db'])];
+
+  it('are recognized when it continues', () => {
+    const first = plan(old, ONE_NEW);
+    const volumeDetails = { identities: { db: first.volumes[0]?.identity ?? '' }, onStorage: [] };
+    const present = after([...NEW, host('x', ['db'], { description: { volumeDetails } })], first);
+    assert.deepEqual(plan(old, present, { hasSettings: true }).volumes, first.volumes);
+    assert.throws(
+      () => plan(old, present),
+      /only restored into a swarm without services, and this one has db/,
+    );
+  });
+
+  it('do not count as restored by a failed restore once something else has used them', () => {
+    const first = plan(old, ONE_NEW);
+    const identities = { db: first.volumes[0]?.identity ?? '' };
+    const swarmWith = (usedRestores: readonly string[], unusedRestores: readonly string[] = []) => {
+      const volumeDetails = { identities, onStorage: [], usedRestores, unusedRestores };
+      return [...NEW, host('x', ['db'], { description: { volumeDetails } })];
+    };
+    assert.deepEqual(plan(old, swarmWith([], ['db'])).volumes, first.volumes);
+    // A node or manager of 0.4.0 tells neither. That is enough only while the restore runs.
+    assert.throws(() => plan(old, swarmWith([])), /already has a volume db/);
+    const recovery = { backups: [], formerClusterIds: [], isHintDismissed: false, restore: restoreWith() };
+    const restoring = (objects: readonly StoreObject[]) => [
+      cluster({ id: 'new', recovery }),
+      ...objects.slice(1),
+    ];
+    assert.deepEqual(plan(old, restoring(swarmWith([]))).volumes, first.volumes);
+    assert.throws(() => plan(old, restoring(swarmWith(['db']))), /already has a volume db/);
+    for (const hasSettings of [false, true])
+      assert.throws(() => plan(old, swarmWith(['db']), { hasSettings }), /already has a volume db/);
+    assert.match(notes(plan(old, swarmWith(['db']), { keepsVolumes: true })), /volume db stays as it is/);
+    const running = after(swarmWith(['db']), first);
+    assert.deepEqual(plan(old, running, { hasSettings: true }).volumes, first.volumes);
+  });
+});
 
 describe('the restore of a volume of which each node has its own', () => {
   const gallery = app('gallery', ['cache'], { mode: { kind: 'replicated', replicas: 2 } });
@@ -23,7 +76,7 @@ describe('the restore of a volume of which each node has its own', () => {
   it('keeps the folder that the only remaining node got in an earlier attempt', () => {
     const first = plan(old, [...NEW, host('a'), host('b')]);
     const { identity } = first.volumes.find(({ nodeId }) => nodeId === 'b') ?? assert.fail();
-    const volumeDetails = { identities: { cache: identity }, onStorage: [] };
+    const volumeDetails = { identities: { cache: identity }, onStorage: [], unusedRestores: ['cache'] };
     const second = plan(old, [...NEW, host('b', ['cache'], { description: { volumeDetails } })]);
     assert.deepEqual(places(second), ['b>b']);
     assert.match(notes(second), /volume cache of a: b gets the one of b; it stays in /);
@@ -33,7 +86,7 @@ describe('the restore of a volume of which each node has its own', () => {
     const used = [...old, task('one', 'gallery', 'RUNNING', { nodeId: 'a' })];
     const first = plan(used, [...NEW, host('a'), host('b')]);
     const { identity } = first.volumes.find(({ nodeId }) => nodeId === 'b') ?? assert.fail();
-    const volumeDetails = { identities: { cache: identity }, onStorage: [] };
+    const volumeDetails = { identities: { cache: identity }, onStorage: [], unusedRestores: ['cache'] };
     assert.deepEqual(places(plan(used, [...NEW, host('b', ['cache'], { description: { volumeDetails } })])), [
       'a>b',
     ]);
