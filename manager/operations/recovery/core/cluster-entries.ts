@@ -10,13 +10,16 @@ import {
 } from '../../../../lib/access/accounts.ts';
 import type { Cluster, ClusterEntry, IngressSpec, Share } from '../../../../lib/domain/objects.ts';
 import { digestOf } from '../../../../lib/images/digest.ts';
+import {
+  BLANK_INGRESS_SPEC,
+  middlewareNameOf,
+  withoutMiddlewares,
+} from '../../../../lib/ingress/swarm-settings.ts';
 import { isRecord } from '../../../../lib/text/json-fields.ts';
 import { withoutSignOn } from '../../../access/core/sign-on-rules.ts';
 import { recoveryOf, withRecovery } from '../../../rules/swarm/recovery.ts';
 
 export type EntryName = Pick<ClusterEntry, 'kind' | 'name'>;
-
-export const NO_INGRESS: IngressSpec = { trustedProxies: [], entryPoints: {}, middlewares: {} };
 
 /** The fields of the specification that do not belong to the nodes, with the names that users know. */
 export const SWARM_SETTINGS = [
@@ -35,20 +38,15 @@ export const INGRESS_SETTINGS = [
 ] as const;
 
 export function ingressOf({ spec }: Cluster): IngressSpec {
-  return spec.ingress ?? NO_INGRESS;
+  return spec.ingress ?? BLANK_INGRESS_SPEC;
 }
 
 export function entryKey({ kind, name }: EntryName): string {
-  return `${kind} ${name}`;
+  return name === '' ? kind : `${kind} ${name}`;
 }
 
 export function shareEntry({ kind, name, stack }: Share): EntryName {
   return { kind: 'share', name: `of ${kind} ${name} with stack ${stack}` };
-}
-
-/** Returns the name of the middleware in a label such as `sso.forwardauth.address`. */
-export function middlewareOf(label: string): string {
-  return label.split('.', 1)[0] ?? label;
 }
 
 function entry({ kind, name }: EntryName, data: unknown): ClusterEntry {
@@ -57,26 +55,26 @@ function entry({ kind, name }: EntryName, data: unknown): ClusterEntry {
   return { kind, name, digest: digestOf(Buffer.from(JSON.stringify([data], sorted))) };
 }
 
-/** An account includes its grants. */
-function accessEntries(cluster: Cluster): readonly ClusterEntry[] {
+/** An account includes its grants. Tokens come after their owners. */
+export function accessEntries(cluster: Cluster): readonly ClusterEntry[] {
   const { tokens, grants, shares, signOn } = accessOf(cluster);
   const account = (kind: 'user' | 'token' | 'context' | 'group', name: string, proof: string) =>
     entry({ kind, name }, [proof, rightsOfGrantee(cluster, { kind, name })]);
   const groups = new Set(grants.flatMap(({ grantee }) => (grantee.kind === 'group' ? grantee.name : [])));
   return [
     ...usersOf(cluster).map(({ name, passwordHash }) => account('user', name, passwordHash)),
+    ...(signOn ? [entry({ kind: 'sign-on', name: '' }, signOn)] : []),
     ...tokens.map(({ name, hash }) => account('token', name, hash)),
     ...contextsOf(cluster).map(({ name, fingerprint }) => account('context', name, fingerprint)),
     ...[...groups].map((name) => account('group', name, '')),
     ...shares.map((share) => entry(shareEntry(share), '')),
-    ...(signOn ? [entry({ kind: 'sign-on', name: '' }, signOn)] : []),
   ];
 }
 
 /** Their digests leave out what changes by itself, such as the result of a backup. A setting is listed even if it is unset. */
 export function entriesOf(cluster: Cluster): readonly ClusterEntry[] {
   const ingress = ingressOf(cluster);
-  const middlewares = Map.groupBy(Object.entries(ingress.middlewares), ([label]) => middlewareOf(label));
+  const middlewares = Map.groupBy(Object.entries(ingress.middlewares), ([label]) => middlewareNameOf(label));
   return [
     ...accessEntries(cluster),
     ...(cluster.alerting?.channels ?? []).map(({ failure: _, ...channel }) =>
@@ -94,10 +92,12 @@ export function entriesOf(cluster: Cluster): readonly ClusterEntry[] {
 }
 
 function withoutIngressEntry(ingress: IngressSpec, { kind, name }: EntryName): IngressSpec {
-  const others = (labels: Readonly<Record<string, string>>, nameOf: (key: string) => string) =>
-    Object.fromEntries(Object.entries(labels).filter(([key]) => nameOf(key) !== name));
-  if (kind === 'middleware') return { ...ingress, middlewares: others(ingress.middlewares, middlewareOf) };
-  if (kind === 'entry-point') return { ...ingress, entryPoints: others(ingress.entryPoints, (key) => key) };
+  if (kind === 'middleware')
+    return { ...ingress, middlewares: withoutMiddlewares(ingress.middlewares, [name]) };
+  if (kind === 'entry-point') {
+    const { [name]: _, ...entryPoints } = ingress.entryPoints;
+    return { ...ingress, entryPoints };
+  }
   return { ...ingress, trustedProxies: ingress.trustedProxies.filter((range) => range !== name) };
 }
 

@@ -1,26 +1,41 @@
 // What a swarm takes from a backup if it has had those accounts and settings before. Nothing comes back that it has
 // ended, and a rehearsal keeps nothing that the old swarm has ended.
 
-import { accessOf, withAccess } from '../../../../lib/access/accounts.ts';
+import { accessOf, usersOf, withAccess } from '../../../../lib/access/accounts.ts';
 import type { Cluster, ClusterEntry, TakenEntries } from '../../../../lib/domain/objects.ts';
+import { failedPrecondition } from '../../../../lib/errors.ts';
+import { shortList } from '../../../../lib/lists.ts';
 import type { Omission } from '../../../../proto/backup-messages.ts';
 import { recoveryOf } from '../../../rules/swarm/recovery.ts';
-import { type EntryName, entriesOf, entryKey, withoutEntry } from './cluster-entries.ts';
+import { accessEntries, type EntryName, entriesOf, entryKey, withoutEntry } from './cluster-entries.ts';
 
 function takenBy(cluster: Cluster | undefined): TakenEntries | undefined {
   return recoveryOf({ cluster }).rehearsal?.taken;
 }
 
+/** Returns the IDs of the swarm and of those that it was restored from. */
+function lineOf(cluster: Cluster): readonly string[] {
+  return [...recoveryOf({ cluster }).formerClusterIds, cluster.id];
+}
+
 /**
- * Reports whether the swarm knows better than the backup, because it has made it or was restored from that swarm. The
- * exception is a rehearsal that gets a newer backup than before.
+ * Reports whether the swarm keeps its own accounts and settings, because it shares its past with that of the backup. The
+ * exception is a rehearsal that gets a newer backup of the swarm that it copies, or one of that swarm's successor.
  */
 export function isContinued(current: Cluster | undefined, saved: Cluster | undefined): boolean {
   if (current === undefined || saved === undefined) return false;
-  const taken = takenBy(current);
-  const isNewer = taken?.clusterId === saved.id && saved.updatedAtMs > taken.updatedAtMs;
-  const { formerClusterIds } = recoveryOf({ cluster: current });
-  return current.id === saved.id || (formerClusterIds.includes(saved.id) && !isNewer);
+  const [ours, theirs, taken] = [lineOf(current), lineOf(saved), takenBy(current)];
+  if (taken?.clusterId === saved.id) return saved.updatedAtMs <= taken.updatedAtMs;
+  if (ours.includes(saved.id) || theirs.includes(current.id)) return true;
+  return theirs.some((id) => ours.includes(id)) && theirs.every((id) => id !== taken?.clusterId);
+}
+
+/** Returns the swarms that `current` continues after the restore. A rehearsal of another one replaces the earlier. */
+export function formerIdsAfter(current: Cluster, saved: Cluster): readonly string[] {
+  const taken = isContinued(current, saved) ? undefined : takenBy(current);
+  const replaced = taken === undefined ? [] : [taken.clusterId, ...taken.formerClusterIds];
+  const kept = recoveryOf({ cluster: current }).formerClusterIds.filter((id) => !replaced.includes(id));
+  return [...new Set([...kept, ...lineOf(saved)])];
 }
 
 /** Reports whether the rehearsal of the swarm got the entry from a backup. */
@@ -32,6 +47,25 @@ function digestsOf(entries: readonly ClusterEntry[]): ReadonlyMap<string, string
   return new Map(entries.map((entry) => [entryKey(entry), entry.digest]));
 }
 
+/** Throws if the swarm keeps accounts that the other one, which has gone its own way, may have revoked. */
+export function requireCurrentAccounts(current: Cluster, saved: Cluster): void {
+  const { rehearsal } = recoveryOf({ cluster: current });
+  // A manager of 0.4.0 does not store what a rehearsal has taken.
+  const hasGoneOn =
+    current.id !== saved.id && rehearsal?.isWhole === true && saved.updatedAtMs > rehearsal.sinceMs;
+  const isOfItsPast = lineOf(current).includes(saved.id) && (rehearsal?.taken !== undefined || !hasGoneOn);
+  if (!isContinued(current, saved) || isOfItsPast) return;
+  const there = digestsOf(entriesOf(saved));
+  const doubtful = accessEntries(current).filter((entry) => there.get(entryKey(entry)) !== entry.digest);
+  if (doubtful.length === 0) return;
+  throw failedPrecondition(
+    `both swarms go back to the same one, and that of the backup may have revoked ${shortList(doubtful.map(entryKey))}`,
+    {
+      help: 'restore into a new swarm, or keep the accounts and settings of this one with --allow-unprotected',
+    },
+  );
+}
+
 export interface Division {
   /** The swarm without the entries that the backup decides. */
   readonly own: Cluster;
@@ -39,7 +73,10 @@ export interface Division {
   readonly offered: Cluster;
   /** By the names of the settings that an earlier backup gave the swarm: whether it has changed them since. */
   readonly isSettingChanged: ReadonlyMap<string, boolean>;
-  readonly taken: TakenEntries;
+}
+
+function withoutEntryAlone(cluster: Cluster, entry: EntryName): Cluster {
+  return withAccess(withoutEntry(cluster, entry), { tokens: accessOf(cluster).tokens });
 }
 
 /** Leaves an entry on which both agree to one of them. */
@@ -50,17 +87,18 @@ function withOneCopy(own: Cluster, offered: Cluster, entry: EntryName): readonly
   // It shows that the groups of the backup are those of this swarm.
   if (kind === 'sign-on') return [own, offered];
   if (kind === 'token') {
-    const hasGoneWithUser = accessOf(own).tokens.every((token) => token.name !== name);
-    return [own, hasGoneWithUser ? offered : withoutEntry(offered, entry)];
+    const hasGoneWithOwner = accessOf(own).tokens.every((token) => token.name !== name);
+    return [own, hasGoneWithOwner ? offered : withoutEntry(offered, entry)];
   }
-  return [own, withAccess(withoutEntry(offered, entry), { tokens: accessOf(offered).tokens })];
+  return [own, withoutEntryAlone(offered, entry)];
 }
 
 /** Of the entries from an earlier backup, the swarm that has changed one decides it. If both have, it ends. */
 export function divideEntries(current: Cluster, saved: Cluster): Division {
   const earlier = takenBy(current)?.items ?? [];
-  const savedEntries = entriesOf(saved);
-  const [before, here, there] = [digestsOf(earlier), digestsOf(entriesOf(current)), digestsOf(savedEntries)];
+  const [here, there] = [digestsOf(entriesOf(current)), digestsOf(entriesOf(saved))];
+  const passwordOf = (cluster: Cluster, name: string) =>
+    usersOf(cluster).find((user) => user.name === name)?.passwordHash;
   let [own, offered] = [current, saved];
   for (const entry of earlier) {
     const [ours, theirs] = [here.get(entryKey(entry)), there.get(entryKey(entry))];
@@ -68,35 +106,46 @@ export function divideEntries(current: Cluster, saved: Cluster): Division {
       [own, offered] = withOneCopy(own, offered, entry);
       continue;
     }
-    if (theirs !== entry.digest) own = withoutEntry(own, entry);
-    if (ours !== entry.digest) offered = withoutEntry(offered, entry);
+    // The tokens of a user outlast other grants, but not another password.
+    const keepsTokens =
+      entry.kind === 'user' &&
+      [ours, theirs].includes(entry.digest) &&
+      passwordOf(current, entry.name) === passwordOf(saved, entry.name);
+    const without = keepsTokens ? withoutEntryAlone : withoutEntry;
+    if (theirs !== entry.digest) own = without(own, entry);
+    if (ours !== entry.digest) offered = without(offered, entry);
   }
   const settings = earlier.filter(({ kind }) => kind === 'setting');
-  const items = savedEntries.filter(
-    (entry) => entry.kind === 'setting' || before.has(entryKey(entry)) || !here.has(entryKey(entry)),
+  const isChanged = (setting: ClusterEntry) => here.get(entryKey(setting)) !== setting.digest;
+  return { own, offered, isSettingChanged: new Map(settings.map((one) => [one.name, isChanged(one)])) };
+}
+
+/** Returns the entries of the backup that `next` has, or has had and changed. */
+export function takenEntries(current: Cluster, saved: Cluster, next: Cluster): TakenEntries {
+  const [before, now] = [digestsOf(takenBy(current)?.items ?? []), digestsOf(entriesOf(next))];
+  const items = entriesOf(saved).filter(
+    (entry) =>
+      entry.kind === 'setting' || before.has(entryKey(entry)) || now.get(entryKey(entry)) === entry.digest,
   );
-  return {
-    own,
-    offered,
-    isSettingChanged: new Map(settings.map((one) => [one.name, here.get(entryKey(one)) !== one.digest])),
-    taken: { clusterId: saved.id, updatedAtMs: saved.updatedAtMs, items },
-  };
+  const { formerClusterIds } = recoveryOf({ cluster: saved });
+  return { clusterId: saved.id, updatedAtMs: saved.updatedAtMs, items, formerClusterIds };
 }
 
 /** Names what `next` lacks of the backup or has in another form, and what it has lost. `planShares` names the shares. */
 export function describeDifferences(current: Cluster, saved: Cluster, next: Cluster): readonly Omission[] {
-  const savedEntries = entriesOf(saved);
-  const [there, now] = [digestsOf(savedEntries), digestsOf(entriesOf(next))];
-  const omission = (entry: EntryName, reason: string) => ({ what: entryKey(entry).trim(), reason });
-  const differing = savedEntries
-    .filter((entry) => entry.kind !== 'share' && now.get(entryKey(entry)) !== entry.digest)
-    .map((entry) =>
-      now.has(entryKey(entry))
-        ? omission(entry, 'this swarm has another one, which stays')
-        : omission(entry, 'it may have been removed or changed on purpose, so add it again if it is needed'),
-    );
-  const removed = entriesOf(current)
-    .filter((entry) => !now.has(entryKey(entry)) && !there.has(entryKey(entry)))
-    .map((entry) => omission(entry, 'the backup no longer has it, so this swarm removes it'));
-  return [...differing, ...removed];
+  const [before, there, now] = [entriesOf(current), entriesOf(saved), digestsOf(entriesOf(next))];
+  const removed = digestsOf(before.filter((entry) => !now.has(entryKey(entry))));
+  const reasonFor = (key: string): string => {
+    if (now.has(key)) return 'this swarm has another one, which stays';
+    if (!removed.has(key)) return 'it may have been removed on purpose, so add it again if it is needed';
+    return 'both swarms have changed it or its owner, so this one removes it; add it again if it is needed';
+  };
+  const differing = digestsOf(
+    there.filter((entry) => entry.kind !== 'share' && now.get(entryKey(entry)) !== entry.digest),
+  );
+  const reason = 'this swarm removes it, because the backup no longer has it or the password of its owner';
+  return [
+    ...[...differing.keys()].map((what) => ({ what, reason: reasonFor(what) })),
+    ...[...removed.keys()].filter((what) => !differing.has(what)).map((what) => ({ what, reason })),
+  ];
 }

@@ -39,6 +39,7 @@ import { findObject } from '../../../store/core/indexes.ts';
 import { MAX_CHANGES_PER_ENTRY, MAX_ENTRY_BYTES } from '../../../store/core/pending-entry.ts';
 import { type DecisionContext, requireCluster, type StoreView } from '../../../store/store.ts';
 import { nameOfImage, serviceOmissions, servicesOfUsers, unusedVolumes } from './coverage.ts';
+import { requireCurrentAccounts } from './later-restores.ts';
 import { oldNodesOf, withLabelsOf } from './node-map.ts';
 import { describeSuspended, planRepositories, requireNoOtherRehearsal, withRehearsal } from './rehearsal.ts';
 import { lostRecord, newNodeOf, planData, type RestoredData, type Restoring } from './restored-data.ts';
@@ -257,6 +258,8 @@ function planSettings(
   const current = withOwnProxies(limited, saved, restore.choices.stack);
   const isWhole = restore.choices.stack === '';
   if (!restore.choices.allowsUnprotected) requireProtection(current, old);
+  if (isWhole && !restore.hasSettings && !restore.choices.allowsUnprotected)
+    requireCurrentAccounts(current, old);
   if (isWhole && old.backupKey !== undefined) setBackupKeyRule(view, old.backupKey);
   const key = added.volumes.length > 0 && old.backupKey !== undefined ? { backupKey: old.backupKey } : {};
   const { cluster, channelIds, taken, omissions }: RestoredSettings =
@@ -346,7 +349,6 @@ export function planRestore(restoring: Restoring, context: DecisionContext): Pla
   const services = planned.services.map(({ service }) => service);
   const ids = new Set(services.map(({ id }) => id));
   const missing = services.filter(({ id }) => !view.services.has(id));
-  restoringChanges(view, missing, ids);
   const puts = services.map((object) => ({ kind: 'put', object }) as const);
   const storages = [...backups, ...(isWhole ? recoveryOf(saved).backups : [])].map(({ spec }) => spec.to);
   const settings = planSettings(restoring, services, {
@@ -362,11 +364,13 @@ export function planRestore(restoring: Restoring, context: DecisionContext): Pla
         .map(({ id }) => id),
     ],
   });
+  const withSettings = isWhole ? { ...view, cluster: settings.cluster } : view;
+  restoringChanges(withSettings, missing, ids);
   const [labels, oldLabels] = [settings.cluster, saved.cluster].map(
     (one) => one?.spec.ingress?.traefikLabels,
   );
   if (!restore.choices.allowsUnprotected && (!isWhole || labels !== oldLabels))
-    requireUnservedLabels(isWhole ? { ...view, cluster: settings.cluster } : view, saved, puts);
+    requireUnservedLabels(withSettings, saved, puts);
   if (!isWhole && restore.choices.takesOver) {
     const ownIds = [...services, ...repositories.restored, ...certificates].map(({ id }) => id);
     requireNoOtherRehearsal(view, restore.choices.stack, {

@@ -93,11 +93,12 @@ export function newNodeOf(nodes: NodeMap, oldId: string): Node | undefined {
 
 /**
  * Reports whether a folder that this restore has made still has the files of the backup, or serves its services. After
- * a failure, the node has to confirm that, which those of 0.4.0 cannot.
+ * a failure, the node has to confirm that, which those of 0.4.0 cannot, or the user has to accept the present files.
  */
 function isAsRestored({ view, saved, restore }: Restoring, name: string, { description }: Node): boolean {
   const { unusedRestores = [], usedRestores = [] } = description?.volumeDetails ?? {};
-  if (isRestoring(view) ? !usedRestores.includes(name) : unusedRestores.includes(name)) return true;
+  const needsProof = !isRestoring(view) && !restore.choices.keepsVolumes;
+  if (needsProof ? unusedRestores.includes(name) : !usedRestores.includes(name)) return true;
   return restore.hasSettings && createMountLookup(view)(name).some(({ id }) => saved.services.has(id));
 }
 

@@ -19,6 +19,11 @@ import type {
   TakenEntries,
 } from '../../../../lib/domain/objects.ts';
 import { failedPrecondition } from '../../../../lib/errors.ts';
+import {
+  BLANK_INGRESS_SPEC,
+  middlewareNames,
+  withoutMiddlewares,
+} from '../../../../lib/ingress/swarm-settings.ts';
 import { whyLabelsUnserved } from '../../../../lib/ingress/unserved-labels.ts';
 import { isSameData } from '../../../../lib/same-data.ts';
 import { ownProxies as findOwnProxies, labelOwner } from '../../../../lib/services/own-proxies.ts';
@@ -30,8 +35,15 @@ import { recoveryOf, withRecovery } from '../../../rules/swarm/recovery.ts';
 import { proxyFactsOfTables, routesOf, whyLabelsUnservedIn } from '../../../rules/web/web-routes.ts';
 import type { ObjectTables } from '../../../store/core/indexes.ts';
 import type { StoreView } from '../../../store/store.ts';
-import { INGRESS_SETTINGS, ingressOf, middlewareOf, NO_INGRESS, SWARM_SETTINGS } from './cluster-entries.ts';
-import { type Division, describeDifferences, divideEntries, isContinued } from './later-restores.ts';
+import { INGRESS_SETTINGS, ingressOf, SWARM_SETTINGS } from './cluster-entries.ts';
+import {
+  type Division,
+  describeDifferences,
+  divideEntries,
+  formerIdsAfter,
+  isContinued,
+  takenEntries,
+} from './later-restores.ts';
 
 export interface RestoredSettings {
   readonly cluster: Cluster;
@@ -93,10 +105,8 @@ function accountsOf(cluster: Cluster): readonly Grantee[] {
 /** Returns why an account of the backup would be somebody else in this swarm, or could not log in. */
 function whyLeftOut(cluster: Cluster, saved: Cluster, { kind, name }: Grantee): string | undefined {
   const { signOn } = accessOf(cluster);
-  if (kind === 'group')
-    return signOn && !isSameData(signOn, accessOf(saved).signOn)
-      ? 'this swarm has its own sign-on'
-      : undefined;
+  if (kind === 'group' && signOn && !isSameData(signOn, accessOf(saved).signOn))
+    return 'this swarm has its own sign-on';
   const hasSameRoot = isSameData(cluster.dockerAccess?.authority, saved.dockerAccess?.authority);
   if (kind === 'context' && contextsOf(cluster).length > 0 && !hasSameRoot)
     return 'this swarm has its own contexts, with another root';
@@ -166,17 +176,17 @@ function withField<Fields extends object>(target: Fields, source: Fields, field:
 function restoredSpec({ own, offered, isSettingChanged }: Division): ClusterSpec {
   const isTaken = (name: string, value: unknown) => !(isSettingChanged.get(name) ?? value === undefined);
   const [ours, theirs] = [ingressOf(own), ingressOf(offered)];
-  const replaced = new Set(Object.keys(theirs.middlewares).map(middlewareOf));
-  const kept = Object.entries(ours.middlewares).filter(([label]) => !replaced.has(middlewareOf(label)));
+  const kept = withoutMiddlewares(ours.middlewares, middlewareNames(theirs.middlewares));
   let ingress: IngressSpec = {
     ...ours,
     trustedProxies: [...new Set([...ours.trustedProxies, ...theirs.trustedProxies])],
     entryPoints: { ...ours.entryPoints, ...theirs.entryPoints },
-    middlewares: { ...Object.fromEntries(kept), ...theirs.middlewares },
+    middlewares: { ...kept, ...theirs.middlewares },
   };
   for (const [field, name] of INGRESS_SETTINGS)
     if (isTaken(name, theirs[field])) ingress = withField(ingress, theirs, field);
-  let spec = own.spec.ingress || !isSameData(ingress, NO_INGRESS) ? { ...own.spec, ingress } : own.spec;
+  let spec =
+    own.spec.ingress || !isSameData(ingress, BLANK_INGRESS_SPEC) ? { ...own.spec, ingress } : own.spec;
   for (const [field, name] of SWARM_SETTINGS)
     if (isTaken(name, offered.spec[field])) spec = withField(spec, offered.spec, field);
   return spec;
@@ -184,7 +194,7 @@ function restoredSpec({ own, offered, isSettingChanged }: Division): ClusterSpec
 
 /** Adds the accounts, settings, channels and storages that the backup offers. */
 function withEntries(division: Division, restore: SwarmRestore): RestoredSettings {
-  const { offered, taken } = division;
+  const { offered } = division;
   const { cluster, omissions } = withAccounts(division.own, offered);
   const spec = restoredSpec(division);
   const { acmeAccounts, dashboardProxyKey } = offered;
@@ -208,7 +218,6 @@ function withEntries(division: Division, restore: SwarmRestore): RestoredSetting
   return {
     cluster: withRecovery(restored, { ...recovery, backups: [...recovery.backups, ...backups] }),
     channelIds: channels.map(({ id }) => id),
-    taken,
     omissions: [
       ...omissions,
       ...oldChannels
@@ -219,22 +228,18 @@ function withEntries(division: Division, restore: SwarmRestore): RestoredSetting
 }
 
 export function restoredSettings(current: Cluster, saved: Cluster, restore: SwarmRestore): RestoredSettings {
-  const { cluster, omissions, ...added }: RestoredSettings = isContinued(current, saved)
+  const keepsOwn = isContinued(current, saved);
+  const { cluster, channelIds, omissions } = keepsOwn
     ? { cluster: current, channelIds: [], omissions: [] }
     : withEntries(divideEntries(current, saved), restore);
   const { backupKey } = saved;
-  const recovery = recoveryOf({ cluster });
-  const formerIds = [
-    ...recovery.formerClusterIds,
-    ...recoveryOf({ cluster: saved }).formerClusterIds,
-    saved.id,
-  ];
   const named = new Set(omissions.map(({ what }) => what));
   return {
-    ...added,
+    channelIds,
+    ...(!keepsOwn && { taken: takenEntries(current, saved, cluster) }),
     cluster: withRecovery(
       { ...cluster, ...(backupKey && { backupKey }) },
-      { ...recovery, formerClusterIds: [...new Set(formerIds)] },
+      { ...recoveryOf({ cluster }), formerClusterIds: formerIdsAfter(current, saved) },
     ),
     omissions: [
       ...omissions,

@@ -114,6 +114,28 @@ const PRODUCTION = KINDS.reduce(
 );
 const STANDBY = restoredInto(PRODUCTION, cluster({ id: 'new' }));
 
+const SITE = app('web', [], {
+  labels: {
+    'traefik.enable': 'true',
+    'traefik.http.routers.web.rule': 'Host(`a.example.com`)',
+    'traefik.http.services.web.loadbalancer.server.port': '80',
+  },
+});
+
+describe('the backup of a successor, in the swarm that it has replaced', () => {
+  it('needs consent if that swarm has accounts that the successor may have revoked', () => {
+    const backup = without(STANDBY, 'token', 'ada');
+    assert.throws(() => restoring(backup, PRODUCTION), /may have revoked token ada$/);
+    const { settings } = plan([backup, host('a')], [PRODUCTION, host('x')], { allowsUnprotected: true });
+    assert.deepEqual(doorsOf(settings[0]), doorsOf(PRODUCTION));
+  });
+
+  it('brings back nothing that this swarm has revoked', () => {
+    const production = without(PRODUCTION, 'token', 'ada');
+    assert.deepEqual(doorsOf(restoredInto(STANDBY, production)), doorsOf(production));
+  });
+});
+
 describe('a restore into the swarm that made the backup', () => {
   it('brings back no setting, password or storage that it has given up, and names them', () => {
     const backup = withIngress(PRODUCTION, { dashboardDomain: 'admin.example.com' });
@@ -131,14 +153,8 @@ describe('a restore into the swarm that made the backup', () => {
   });
 
   it('serves no labels that the backup left to a proxy', () => {
-    const web = app('web', []);
-    const labels = {
-      'traefik.enable': 'true',
-      'traefik.http.routers.web.rule': 'Host(`a.example.com`)',
-      'traefik.http.services.web.loadbalancer.server.port': '80',
-    };
     const backup = withIngress(cluster({ id: 'old' }), { traefikLabels: 'ignore' });
-    const old = [backup, host('a'), { ...web, spec: { ...web.spec, labels } }];
+    const old = [backup, host('a'), SITE];
     assert.throws(() => plan(old, [cluster({ id: 'old' }), host('x')]), /would serve .* Traefik labels/);
     assert.equal(
       plan(old, [cluster({ id: 'new' }), host('x')]).settings[0].spec.ingress?.traefikLabels,
@@ -155,7 +171,10 @@ describe('a later backup on a standby', () => {
     );
     const doors = doorsOf(planned.settings[0]);
     assert.deepEqual([doors.includes('token ada first'), doors.includes('user bob x')], [false, true]);
-    assert.equal(notes(planned), 'token ada: the backup no longer has it, so this swarm removes it');
+    assert.equal(
+      notes(planned),
+      'token ada: this swarm removes it, because the backup no longer has it or the password of its owner',
+    );
   });
 
   it('leaves the settings that the standby has changed, and brings the others', () => {
@@ -181,10 +200,83 @@ describe('a later backup on a standby', () => {
     const standby = withAccess(STANDBY, { tokens: [...accessOf(STANDBY).tokens, token] });
     const hasToken = (backup: Cluster) =>
       doorsOf(restoredInto(later(backup), standby)).includes('token laptop h');
-    assert.deepEqual(
-      [hasToken(PRODUCTION), hasToken(withNew(PRODUCTION, 'user', 'ada', 'x'))],
-      [true, false],
+    const backups = [
+      PRODUCTION,
+      withNew(PRODUCTION, 'grant', 'ada', 'x'),
+      withNew(PRODUCTION, 'user', 'ada', 'x'),
+    ];
+    assert.deepEqual(backups.map(hasToken), [true, true, false]);
+  });
+
+  it('keeps the tokens of the sign-on when its secret changes', () => {
+    const owner = { kind: 'sign-on', name: 'eve', groups: ['ada'] } as const;
+    const withSecret = (clientSecret: string) =>
+      withAccess(PRODUCTION, {
+        signOn: { spec: { issuer: 'sso', clientSecret }, key: 'k' } as never,
+        tokens: [...accessOf(PRODUCTION).tokens, { name: 'laptop', hash: 'h', createdAtMs: 1, owner }],
+      });
+    const standby = restoredInto(withSecret('one'), cluster({ id: 'new' }));
+    assert.deepEqual(doorsOf(restoredInto(later(withSecret('two')), standby)), doorsOf(withSecret('two')));
+  });
+
+  it('says that it removes an account that both have changed', () => {
+    const [backup, standby] = [withNew(PRODUCTION, 'user', 'ada', 'x'), withNew(STANDBY, 'user', 'ada', 'y')];
+    const planned = restoring(later(backup), standby);
+    assert.deepEqual(usersOf(planned.settings[0]), []);
+    assert.match(
+      notes(planned),
+      /^user ada: both swarms have changed it or its owner, so this one removes it/,
     );
+  });
+
+  it('follows a middleware and a proxy that the standby had before its first restore', () => {
+    const prepared = withNew(
+      withNew(cluster({ id: 'new' }), 'middleware', 'Ada', 'own'),
+      'proxy',
+      'ada',
+      'first',
+    );
+    const standby = restoredInto(PRODUCTION, prepared);
+    assert.deepEqual(doorsOf(standby), doorsOf(PRODUCTION));
+    const changed = without(withNew(standby, 'middleware', 'ada', 'second'), 'proxy', 'ada-first');
+    assert.deepEqual(doorsOf(restoredInto(later(PRODUCTION), changed)), doorsOf(changed));
+  });
+
+  it('adds no grants to a group to which the standby has given its own', () => {
+    const standby = withNew(STANDBY, 'group', 'ops', 'own');
+    const planned = restoring(later(withNew(PRODUCTION, 'group', 'ops', 'theirs')), standby);
+    assert.deepEqual(doorsOf(planned.settings[0]), doorsOf(standby));
+    assert.equal(notes(planned), 'group ops: this swarm has one with this name');
+  });
+
+  it('needs consent if a manager of 0.4.0 has not stored what the standby has taken', () => {
+    const { rehearsal: { taken: _, ...rehearsal } = assert.fail(), ...recovery } = recoveryOf({
+      cluster: STANDBY,
+    });
+    const standby = withRecovery(STANDBY, { ...recovery, rehearsal });
+    const backup = without(PRODUCTION, 'token', 'ada');
+    assert.throws(
+      () => restoring({ ...backup, updatedAtMs: NOW_MS + 1 }, standby),
+      /may have revoked token ada$/,
+    );
+    assert.deepEqual(doorsOf(restoredInto(backup, standby)), doorsOf(standby));
+  });
+
+  it('replaces the rehearsal of another swarm, each time', () => {
+    const other = withNew(cluster({ id: 'other' }), 'user', 'zoe', 'z');
+    let standby = STANDBY;
+    for (const backup of [other, PRODUCTION, other]) {
+      standby = restoredInto(backup, standby);
+      assert.deepEqual(doorsOf(standby), doorsOf(backup));
+    }
+  });
+
+  it('can give a service the domain that the dashboard has left', () => {
+    const first = withIngress(cluster({ id: 'old' }), { dashboardDomain: 'a.example.com' });
+    const standby = restoredInto(first, cluster({ id: 'new' }));
+    const moved = withIngress(later(first), { dashboardDomain: 'b.example.com' });
+    const [next] = plan([moved, host('a'), SITE], [standby, host('x')]).settings;
+    assert.equal(next.spec.ingress?.dashboardDomain, 'b.example.com');
   });
 
   it('adds the groups and contexts of the same sign-on and root', () => {
@@ -273,7 +365,7 @@ describe('a later backup on a standby', () => {
           );
         }
       }),
-      { seed: 1, numRuns: 300 },
+      { seed: 7, numRuns: 2_000 },
     );
   });
 });

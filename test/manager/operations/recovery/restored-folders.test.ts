@@ -44,6 +44,7 @@ describe('the volumes that a restore has brought', () => {
     assert.deepEqual(plan(old, swarmWith([], ['db'])).volumes, first.volumes);
     // A node or manager of 0.4.0 tells neither. That is enough only while the restore runs.
     assert.throws(() => plan(old, swarmWith([])), /already has a volume db/);
+    assert.deepEqual(plan(old, swarmWith([]), { keepsVolumes: true }).volumes, first.volumes);
     const recovery = { backups: [], formerClusterIds: [], isHintDismissed: false, restore: restoreWith() };
     const restoring = (objects: readonly StoreObject[]) => [
       cluster({ id: 'new', recovery }),
