@@ -39,7 +39,7 @@ import { withStoredResult } from '../volumes/reading-backups.ts';
 import type { VolumeControlOptions } from '../volumes/volume-operations.ts';
 import { coverageOf, nameOfImage } from './core/coverage.ts';
 import { requireUsableNodes } from './core/node-map.ts';
-import { describeSuspended } from './core/rehearsal.ts';
+import { describeResumable } from './core/rehearsal.ts';
 import { planRestore } from './core/restore-plan.ts';
 import { servicesWithoutTasks } from './core/restored-services.ts';
 import {
@@ -363,7 +363,7 @@ export function recoveryControl(options: VolumeControlOptions) {
           help: helpAfterFailure(restore),
         });
       }
-      const resumed = rehearsal === undefined ? [] : describeSuspended(view, rehearsal);
+      const resumed = rehearsal === undefined ? [] : describeResumable(view, rehearsal);
       await takeOver(store, clock);
       return { resumed };
     },

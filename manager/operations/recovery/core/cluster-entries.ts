@@ -17,6 +17,7 @@ import {
 } from '../../../../lib/ingress/swarm-settings.ts';
 import { isRecord } from '../../../../lib/text/json-fields.ts';
 import { withoutSignOn } from '../../../access/core/sign-on-rules.ts';
+import { limitedStacksOf, withLimitedStacks } from '../../../rules/limits/limited-stacks.ts';
 import { recoveryOf, withRecovery } from '../../../rules/swarm/recovery.ts';
 
 export type EntryName = Pick<ClusterEntry, 'kind' | 'name'>;
@@ -81,6 +82,7 @@ export function entriesOf(cluster: Cluster): readonly ClusterEntry[] {
       entry({ kind: 'channel', name: channel.name }, channel),
     ),
     ...recoveryOf({ cluster }).backups.map(({ spec }) => entry({ kind: 'storage', name: spec.to }, spec)),
+    ...limitedStacksOf({ cluster }).map(({ name, limits }) => entry({ kind: 'limit', name }, limits)),
     ...ingress.trustedProxies.map((name) => entry({ kind: 'trusted-proxy', name }, '')),
     ...Object.entries(ingress.entryPoints).map(([name, port]) => entry({ kind: 'entry-point', name }, port)),
     ...[...middlewares].map(([name, labels]) =>
@@ -124,6 +126,11 @@ export function withoutEntry(cluster: Cluster, { kind, name }: EntryName): Clust
       const backups = recovery.backups.filter((backup) => backup.spec.to !== name);
       return withRecovery(cluster, { ...recovery, backups });
     }
+    case 'limit':
+      return withLimitedStacks(
+        cluster,
+        limitedStacksOf({ cluster }).filter((stack) => stack.name !== name),
+      );
     case 'trusted-proxy':
     case 'entry-point':
     case 'middleware': {

@@ -82,8 +82,8 @@ function withoutEntryAlone(cluster: Cluster, entry: EntryName): Cluster {
 /** Leaves an entry on which both agree to one of them. */
 function withOneCopy(own: Cluster, offered: Cluster, entry: EntryName): readonly [Cluster, Cluster] {
   const { kind, name } = entry;
-  // The backup may have newer credentials.
-  if (kind === 'storage') return [withoutEntry(own, entry), offered];
+  // The backup may have newer credentials, and other replicas that a limit has admitted.
+  if (kind === 'storage' || kind === 'limit') return [withoutEntry(own, entry), offered];
   // It shows that the groups of the backup are those of this swarm.
   if (kind === 'sign-on') return [own, offered];
   if (kind === 'token') {
@@ -93,7 +93,7 @@ function withOneCopy(own: Cluster, offered: Cluster, entry: EntryName): readonly
   return [own, withoutEntryAlone(offered, entry)];
 }
 
-/** Of the entries from an earlier backup, the swarm that has changed one decides it. If both have, it ends. */
+/** Of the entries from an earlier backup, the swarm that has changed one decides it. If both have, it ends, except a limit. */
 export function divideEntries(current: Cluster, saved: Cluster): Division {
   const earlier = takenBy(current)?.items ?? [];
   const [here, there] = [digestsOf(entriesOf(current)), digestsOf(entriesOf(saved))];
@@ -106,10 +106,12 @@ export function divideEntries(current: Cluster, saved: Cluster): Division {
       [own, offered] = withOneCopy(own, offered, entry);
       continue;
     }
+    const isConflict = ours !== entry.digest && theirs !== entry.digest;
+    if (isConflict && entry.kind === 'limit') continue;
     // The tokens of a user outlast other grants, but not another password.
     const keepsTokens =
       entry.kind === 'user' &&
-      [ours, theirs].includes(entry.digest) &&
+      !isConflict &&
       passwordOf(current, entry.name) === passwordOf(saved, entry.name);
     const without = keepsTokens ? withoutEntryAlone : withoutEntry;
     if (theirs !== entry.digest) own = without(own, entry);

@@ -44,10 +44,7 @@ export function withRehearsal(
 }
 
 /** Returns what a rehearsal has suspended among these objects: `2 schedules`. */
-export function describeSuspended(
-  tables: ObjectTables,
-  { ids, storages, isWhole }: Rehearsal,
-): readonly string[] {
+function describeSuspended(tables: ObjectTables, { ids, storages, isWhole }: Rehearsal): readonly string[] {
   const channels = new Set(tables.cluster?.alerting?.channels.map(({ id }) => id));
   const count = (table: Pick<ReadonlySet<string>, 'has'>, noun: string): readonly string[] => {
     const { length } = ids.filter((id) => table.has(id));
@@ -63,6 +60,17 @@ export function describeSuspended(
     ...(hasOrders ? ['orders of certificates'] : []),
     ...storages.map((to) => `backups to ${to}`),
   ];
+}
+
+/** Like {@link describeSuspended}, without the storages that have no backups to resume. */
+export function describeResumable(tables: ObjectTables, rehearsal: Rehearsal): readonly string[] {
+  const used = new Set(
+    [...recoveryOf(tables).backups, ...tables.backups.values()].map(({ spec }) => spec.to),
+  );
+  return describeSuspended(tables, {
+    ...rehearsal,
+    storages: rehearsal.storages.filter((to) => used.has(to)),
+  });
 }
 
 /** Throws if the take-over after the restore of one stack would also resume what another restore has suspended. */

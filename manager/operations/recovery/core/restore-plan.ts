@@ -41,7 +41,7 @@ import { type DecisionContext, requireCluster, type StoreView } from '../../../s
 import { nameOfImage, serviceOmissions, servicesOfUsers, unusedVolumes } from './coverage.ts';
 import { requireCurrentAccounts } from './later-restores.ts';
 import { oldNodesOf, withLabelsOf } from './node-map.ts';
-import { describeSuspended, planRepositories, requireNoOtherRehearsal, withRehearsal } from './rehearsal.ts';
+import { describeResumable, planRepositories, requireNoOtherRehearsal, withRehearsal } from './rehearsal.ts';
 import { lostRecord, newNodeOf, planData, type RestoredData, type Restoring } from './restored-data.ts';
 import { withSavedLimits } from './restored-limits.ts';
 import { isSameRecord, planOwners } from './restored-owners.ts';
@@ -249,23 +249,24 @@ function placementWarnings(
 
 /** Returns the cluster with the settings of the backup and the rehearsal. A single stack only brings the key, its proxies and limits. */
 function planSettings(
-  { view, saved, restore }: Restoring,
+  restoring: Restoring,
   services: readonly Service[],
   { heldIds, ...added }: Omit<Rehearsal, 'isWhole'> & { readonly heldIds: readonly string[] },
 ) {
+  const { view, saved, restore } = restoring;
   const old = requireCluster(saved);
-  const limited = withSavedLimits(requireCluster(view), saved, restore.choices.stack, services);
-  const current = withOwnProxies(limited, saved, restore.choices.stack);
+  const current = withOwnProxies(requireCluster(view), saved, restore.choices.stack);
   const isWhole = restore.choices.stack === '';
   if (!restore.choices.allowsUnprotected) requireProtection(current, old);
   if (isWhole && !restore.hasSettings && !restore.choices.allowsUnprotected)
     requireCurrentAccounts(current, old);
   if (isWhole && old.backupKey !== undefined) setBackupKeyRule(view, old.backupKey);
   const key = added.volumes.length > 0 && old.backupKey !== undefined ? { backupKey: old.backupKey } : {};
+  const limited = isWhole ? current : withSavedLimits(current, saved, restore.choices.stack, services);
   const { cluster, channelIds, taken, omissions }: RestoredSettings =
     isWhole && !restore.hasSettings
-      ? restoredSettings(current, old, restore)
-      : { cluster: { ...key, ...current }, channelIds: [], omissions: [] };
+      ? restoredSettings(restoring, current, services)
+      : { cluster: { ...key, ...limited }, channelIds: [], omissions: [] };
   const rehearsal = { ...added, isWhole, ids: [...added.ids, ...channelIds], ...(taken && { taken }) };
   return {
     cluster: withRecovery(
@@ -416,7 +417,9 @@ export function planRestore(restoring: Restoring, context: DecisionContext): Pla
         ...labelWarnings(view, proxyFactsOf(view, puts), routesOf(view)),
         ...placementWarnings(view, data, services),
       ],
-      suspended: restore.choices.takesOver ? [] : describeSuspended(saved, settings.rehearsal),
+      suspended: restore.choices.takesOver
+        ? []
+        : describeResumable({ ...saved, cluster: settings.cluster }, settings.rehearsal),
     },
   };
 }

@@ -14,6 +14,7 @@ import type {
   ClusterSpec,
   Grantee,
   IngressSpec,
+  Service,
   SwarmBackup,
   SwarmRestore,
   TakenEntries,
@@ -34,7 +35,7 @@ import { isShared } from '../../../rules/owners/places.ts';
 import { recoveryOf, withRecovery } from '../../../rules/swarm/recovery.ts';
 import { proxyFactsOfTables, routesOf, whyLabelsUnservedIn } from '../../../rules/web/web-routes.ts';
 import type { ObjectTables } from '../../../store/core/indexes.ts';
-import type { StoreView } from '../../../store/store.ts';
+import { requireCluster, type StoreView } from '../../../store/store.ts';
 import { INGRESS_SETTINGS, ingressOf, SWARM_SETTINGS } from './cluster-entries.ts';
 import {
   type Division,
@@ -44,6 +45,8 @@ import {
   isContinued,
   takenEntries,
 } from './later-restores.ts';
+import type { Restoring } from './restored-data.ts';
+import { withSavedLimits } from './restored-limits.ts';
 
 export interface RestoredSettings {
   readonly cluster: Cluster;
@@ -192,8 +195,12 @@ function restoredSpec({ own, offered, isSettingChanged }: Division): ClusterSpec
   return spec;
 }
 
-/** Adds the accounts, settings, channels and storages that the backup offers. */
-function withEntries(division: Division, restore: SwarmRestore): RestoredSettings {
+/** Adds the accounts, settings, limits, channels and storages that the backup offers. */
+function withEntries(
+  { saved, restore }: Restoring,
+  division: Division,
+  services: readonly Service[],
+): RestoredSettings {
   const { offered } = division;
   const { cluster, omissions } = withAccounts(division.own, offered);
   const spec = restoredSpec(division);
@@ -209,7 +216,7 @@ function withEntries(division: Division, restore: SwarmRestore): RestoredSetting
     .backups.filter(({ spec }) => recovery.backups.every((other) => other.spec.to !== spec.to))
     .map((backup) => restoredBackup(backup, restore));
   const restored: Cluster = {
-    ...cluster,
+    ...withSavedLimits(cluster, { ...saved, cluster: offered }, '', services),
     spec,
     ...(acmeAccounts && isSameData(spec.acme, offered.spec.acme) && { acmeAccounts }),
     ...(dashboardProxyKey && { dashboardProxyKey }),
@@ -227,11 +234,16 @@ function withEntries(division: Division, restore: SwarmRestore): RestoredSetting
   };
 }
 
-export function restoredSettings(current: Cluster, saved: Cluster, restore: SwarmRestore): RestoredSettings {
+export function restoredSettings(
+  restoring: Restoring,
+  current: Cluster,
+  services: readonly Service[],
+): RestoredSettings {
+  const saved = requireCluster(restoring.saved);
   const keepsOwn = isContinued(current, saved);
   const { cluster, channelIds, omissions } = keepsOwn
     ? { cluster: current, channelIds: [], omissions: [] }
-    : withEntries(divideEntries(current, saved), restore);
+    : withEntries(restoring, divideEntries(current, saved), services);
   const { backupKey } = saved;
   const named = new Set(omissions.map(({ what }) => what));
   return {

@@ -152,6 +152,11 @@ describe('a restore into the swarm that made the backup', () => {
     ]);
   });
 
+  it('does not claim to suspend the backups to a storage that it has given up', () => {
+    assert.deepEqual(restoring(PRODUCTION, PRODUCTION).shown.suspended, ['backups to /ada']);
+    assert.deepEqual(restoring(PRODUCTION, without(PRODUCTION, 'storage', 'ada')).shown.suspended, []);
+  });
+
   it('serves no labels that the backup left to a proxy', () => {
     const backup = withIngress(cluster({ id: 'old' }), { traefikLabels: 'ignore' });
     const old = [backup, host('a'), SITE];
@@ -217,6 +222,17 @@ describe('a later backup on a standby', () => {
       });
     const standby = restoredInto(withSecret('one'), cluster({ id: 'new' }));
     assert.deepEqual(doorsOf(restoredInto(later(withSecret('two')), standby)), doorsOf(withSecret('two')));
+  });
+
+  it('brings the limits of a stack, unless the standby has changed them', () => {
+    const limited = (swarm: Cluster, tasks: number): Cluster => {
+      const formerNeed = { memoryBytes: 0, nanoCpus: 0, tasks: 0 };
+      return { ...swarm, limitedStacks: { items: [{ name: 'shop', limits: { tasks }, formerNeed }] } };
+    };
+    const standby = restoredInto(limited(PRODUCTION, 5), cluster({ id: 'new' }));
+    const tasksIn = (swarm: Cluster) =>
+      restoredInto(later(limited(PRODUCTION, 3)), swarm).limitedStacks?.items[0]?.limits.tasks;
+    assert.deepEqual([standby, limited(standby, 4)].map(tasksIn), [3, 4]);
   });
 
   it('says that it removes an account that both have changed', () => {
