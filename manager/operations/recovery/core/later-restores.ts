@@ -47,14 +47,19 @@ function digestsOf(entries: readonly ClusterEntry[]): ReadonlyMap<string, string
   return new Map(entries.map((entry) => [entryKey(entry), entry.digest]));
 }
 
+/** Reports whether a continued swarm has seen all that the swarm of the backup had done until then. */
+function isOfItsPast(current: Cluster, saved: Cluster): boolean {
+  if (current.id === saved.id) return true;
+  const { rehearsal, formerClusterIds } = recoveryOf({ cluster: current });
+  if (!formerClusterIds.includes(saved.id) || lineOf(saved).includes(current.id)) return false;
+  // A manager of 0.4.0 does not store what a rehearsal has taken.
+  const lacksRecord = rehearsal?.isWhole === true && rehearsal.taken === undefined;
+  return !lacksRecord || saved.updatedAtMs <= rehearsal.sinceMs;
+}
+
 /** Throws if the swarm keeps accounts that the other one, which has gone its own way, may have revoked. */
 export function requireCurrentAccounts(current: Cluster, saved: Cluster): void {
-  const { rehearsal } = recoveryOf({ cluster: current });
-  // A manager of 0.4.0 does not store what a rehearsal has taken.
-  const hasGoneOn =
-    current.id !== saved.id && rehearsal?.isWhole === true && saved.updatedAtMs > rehearsal.sinceMs;
-  const isOfItsPast = lineOf(current).includes(saved.id) && (rehearsal?.taken !== undefined || !hasGoneOn);
-  if (!isContinued(current, saved) || isOfItsPast) return;
+  if (!isContinued(current, saved) || isOfItsPast(current, saved)) return;
   const there = digestsOf(entriesOf(saved));
   const doubtful = accessEntries(current).filter((entry) => there.get(entryKey(entry)) !== entry.digest);
   if (doubtful.length === 0) return;

@@ -130,6 +130,12 @@ describe('the backup of a successor, in the swarm that it has replaced', () => {
     assert.deepEqual(doorsOf(settings[0]), doorsOf(PRODUCTION));
   });
 
+  it('needs it again when the two swarms change roles once more', () => {
+    const returned = without(restoredInto(STANDBY, PRODUCTION), 'token', 'ada');
+    const { rehearsal: _, ...recovery } = recoveryOf({ cluster: STANDBY });
+    assert.throws(() => restoring(returned, withRecovery(STANDBY, recovery)), /may have revoked token ada$/);
+  });
+
   it('brings back nothing that this swarm has revoked', () => {
     const production = without(PRODUCTION, 'token', 'ada');
     assert.deepEqual(doorsOf(restoredInto(STANDBY, production)), doorsOf(production));
