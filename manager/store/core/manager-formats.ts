@@ -145,7 +145,7 @@ const FIFTH_FIELDS: FieldPaths = {
     ['recovery', 'backups', 'last', 'stamps'],
     ['recovery', 'backups', 'lastGood', 'stamps'],
     ['recovery', 'backups', 'verification'],
-    ['recovery', 'rehearsal', 'taken'],
+    ['recovery', 'taken'],
   ],
   node: [
     ['behindSinceMs'],

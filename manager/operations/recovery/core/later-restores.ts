@@ -1,5 +1,5 @@
 // What a swarm takes from a backup if it has had those accounts and settings before. Nothing comes back that it has
-// ended, and a rehearsal keeps nothing that the old swarm has ended.
+// ended, and nothing stays that the old swarm has ended.
 
 import { accessOf, usersOf, withAccess } from '../../../../lib/access/accounts.ts';
 import type { Cluster, ClusterEntry, TakenEntries } from '../../../../lib/domain/objects.ts';
@@ -9,22 +9,24 @@ import type { Omission } from '../../../../proto/backup-messages.ts';
 import { recoveryOf } from '../../../rules/swarm/recovery.ts';
 import { accessEntries, type EntryName, entriesOf, entryKey, withoutEntry } from './cluster-entries.ts';
 
-function takenBy(cluster: Cluster | undefined): TakenEntries | undefined {
-  return recoveryOf({ cluster }).rehearsal?.taken;
-}
-
 /** Returns the IDs of the swarm and of those that it was restored from. */
 function lineOf(cluster: Cluster): readonly string[] {
   return [...recoveryOf({ cluster }).formerClusterIds, cluster.id];
 }
 
+/** Returns what the swarm has from an earlier backup, unless it has taken that over and `saved` is of a stranger. */
+function takenBefore(current: Cluster, saved: Cluster): TakenEntries | undefined {
+  const { taken } = recoveryOf({ cluster: current });
+  return taken?.isTakenOver === true && !lineOf(saved).includes(taken.clusterId) ? undefined : taken;
+}
+
 /**
  * Reports whether the swarm keeps its own accounts and settings, because it shares its past with that of the backup. The
- * exception is a rehearsal that gets a newer backup of the swarm that it copies, or one of that swarm's successor.
+ * exception is a newer backup of the swarm from which it has them, or one of that swarm's successor.
  */
 export function isContinued(current: Cluster | undefined, saved: Cluster | undefined): boolean {
   if (current === undefined || saved === undefined) return false;
-  const [ours, theirs, taken] = [lineOf(current), lineOf(saved), takenBy(current)];
+  const [ours, theirs, taken] = [lineOf(current), lineOf(saved), takenBefore(current, saved)];
   if (taken?.clusterId === saved.id) return saved.updatedAtMs <= taken.updatedAtMs;
   if (ours.includes(saved.id) || theirs.includes(current.id)) return true;
   return theirs.some((id) => ours.includes(id)) && theirs.every((id) => id !== taken?.clusterId);
@@ -32,15 +34,20 @@ export function isContinued(current: Cluster | undefined, saved: Cluster | undef
 
 /** Returns the swarms that `current` continues after the restore. A rehearsal of another one replaces the earlier. */
 export function formerIdsAfter(current: Cluster, saved: Cluster): readonly string[] {
-  const taken = isContinued(current, saved) ? undefined : takenBy(current);
+  const taken = isContinued(current, saved) ? undefined : takenBefore(current, saved);
   const replaced = taken === undefined ? [] : [taken.clusterId, ...taken.formerClusterIds];
   const kept = recoveryOf({ cluster: current }).formerClusterIds.filter((id) => !replaced.includes(id));
   return [...new Set([...kept, ...lineOf(saved)])];
 }
 
-/** Reports whether the rehearsal of the swarm got the entry from a backup. */
-export function wasTaken(cluster: Cluster | undefined, entry: EntryName): boolean {
-  return takenBy(cluster)?.items.some((item) => entryKey(item) === entryKey(entry)) === true;
+/** Reports whether the swarm got the entry from an earlier backup. */
+export function wasTaken(
+  current: Cluster | undefined,
+  saved: Cluster | undefined,
+  entry: EntryName,
+): boolean {
+  const taken = current && saved && takenBefore(current, saved);
+  return taken?.items.some((item) => entryKey(item) === entryKey(entry)) === true;
 }
 
 function digestsOf(entries: readonly ClusterEntry[]): ReadonlyMap<string, string> {
@@ -49,12 +56,11 @@ function digestsOf(entries: readonly ClusterEntry[]): ReadonlyMap<string, string
 
 /** Reports whether a continued swarm has seen all that the swarm of the backup had done until then. */
 function isOfItsPast(current: Cluster, saved: Cluster): boolean {
-  if (current.id === saved.id) return true;
-  const { rehearsal, formerClusterIds } = recoveryOf({ cluster: current });
-  if (!formerClusterIds.includes(saved.id) || lineOf(saved).includes(current.id)) return false;
-  // A manager of 0.4.0 does not store what a rehearsal has taken.
-  const lacksRecord = rehearsal?.isWhole === true && rehearsal.taken === undefined;
-  return !lacksRecord || saved.updatedAtMs <= rehearsal.sinceMs;
+  const { taken, formerClusterIds } = recoveryOf({ cluster: current });
+  if (current.id === saved.id || taken?.clusterId === saved.id) return true;
+  // Without a record, as after a restore by 0.4.0, any backup that is newer than this swarm may be unknown to it.
+  const isOlder = saved.updatedAtMs <= current.createdAtMs;
+  return isOlder && formerClusterIds.includes(saved.id) && !lineOf(saved).includes(current.id);
 }
 
 /** Throws if the swarm keeps accounts that the other one, which has gone its own way, may have revoked. */
@@ -100,7 +106,7 @@ function withOneCopy(own: Cluster, offered: Cluster, entry: EntryName): readonly
 
 /** Of the entries from an earlier backup, the swarm that has changed one decides it. If both have, it ends, except a limit. */
 export function divideEntries(current: Cluster, saved: Cluster): Division {
-  const earlier = takenBy(current)?.items ?? [];
+  const earlier = takenBefore(current, saved)?.items ?? [];
   const [here, there] = [digestsOf(entriesOf(current)), digestsOf(entriesOf(saved))];
   const passwordOf = (cluster: Cluster, name: string) =>
     usersOf(cluster).find((user) => user.name === name)?.passwordHash;
@@ -129,13 +135,14 @@ export function divideEntries(current: Cluster, saved: Cluster): Division {
 
 /** Returns the entries of the backup that `next` has, or has had and changed. */
 export function takenEntries(current: Cluster, saved: Cluster, next: Cluster): TakenEntries {
-  const [before, now] = [digestsOf(takenBy(current)?.items ?? []), digestsOf(entriesOf(next))];
+  const { items: earlier = [], isTakenOver = false } = takenBefore(current, saved) ?? {};
+  const [before, now] = [digestsOf(earlier), digestsOf(entriesOf(next))];
   const items = entriesOf(saved).filter(
     (entry) =>
       entry.kind === 'setting' || before.has(entryKey(entry)) || now.get(entryKey(entry)) === entry.digest,
   );
   const { formerClusterIds } = recoveryOf({ cluster: saved });
-  return { clusterId: saved.id, updatedAtMs: saved.updatedAtMs, items, formerClusterIds };
+  return { clusterId: saved.id, updatedAtMs: saved.updatedAtMs, items, formerClusterIds, isTakenOver };
 }
 
 /** Names what `next` lacks of the backup or has in another form, and what it has lost. `planShares` names the shares. */

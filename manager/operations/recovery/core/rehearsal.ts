@@ -33,7 +33,6 @@ export function withRehearsal(
   const isWhole = rehearsal.isWhole || added.isWhole;
   const merged = {
     ...rehearsal,
-    ...(added.taken && { taken: added.taken }),
     isWhole,
     storages: both('storages'),
     volumes: both('volumes'),
@@ -161,8 +160,9 @@ export function takeOverStep(view: StoreView, nowMs: number): readonly Change[] 
   const backups = recovery.backups.map((backup) =>
     isStorageSuspended(view, backup.spec.to) ? withNextTime(backup, nowMs) : backup,
   );
+  const taken = recovery.taken && { ...recovery.taken, isTakenOver: true };
   return [
     ...ofVolumes.map((backup) => put(withNextTime(backup, nowMs))),
-    put(withRecovery(requireCluster(view), { ...recovery, backups })),
+    put(withRecovery(requireCluster(view), { ...recovery, backups, ...(taken && { taken }) })),
   ];
 }

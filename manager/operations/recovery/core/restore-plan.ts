@@ -48,7 +48,6 @@ import { isSameRecord, planOwners } from './restored-owners.ts';
 import { planShares } from './restored-references.ts';
 import { planServices } from './restored-services.ts';
 import {
-  type RestoredSettings,
   requireProtection,
   requireUnservedLabels,
   restoredSettings,
@@ -263,11 +262,11 @@ function planSettings(
   if (isWhole && old.backupKey !== undefined) setBackupKeyRule(view, old.backupKey);
   const key = added.volumes.length > 0 && old.backupKey !== undefined ? { backupKey: old.backupKey } : {};
   const limited = isWhole ? current : withSavedLimits(current, saved, restore.choices.stack, services);
-  const { cluster, channelIds, taken, omissions }: RestoredSettings =
+  const { cluster, channelIds, omissions } =
     isWhole && !restore.hasSettings
       ? restoredSettings(restoring, current, services)
       : { cluster: { ...key, ...limited }, channelIds: [], omissions: [] };
-  const rehearsal = { ...added, isWhole, ids: [...added.ids, ...channelIds], ...(taken && { taken }) };
+  const rehearsal = { ...added, isWhole, ids: [...added.ids, ...channelIds] };
   return {
     cluster: withRecovery(
       withSavedPaths(cluster, saved, restore.choices.stack),

@@ -239,7 +239,7 @@ function usesShared(
 export function planShares(restoring: Restoring, data: RestoredData): readonly Omission[] {
   const { view, saved, restore } = restoring;
   const hasEnded = (share: Share) =>
-    isContinued(view.cluster, saved.cluster) || wasTaken(view.cluster, shareEntry(share));
+    isContinued(view.cluster, saved.cluster) || wasTaken(view.cluster, saved.cluster, shareEntry(share));
   const isLeftOut = (share: Share) =>
     restore.choices.stack === '' ? hasEnded(share) : isSameStack(share.stack, restore.choices.stack);
   const missing = accessOf(saved.cluster).shares.filter(

@@ -17,7 +17,6 @@ import type {
   Service,
   SwarmBackup,
   SwarmRestore,
-  TakenEntries,
 } from '../../../../lib/domain/objects.ts';
 import { failedPrecondition } from '../../../../lib/errors.ts';
 import {
@@ -51,7 +50,6 @@ import { withSavedLimits } from './restored-limits.ts';
 export interface RestoredSettings {
   readonly cluster: Cluster;
   readonly channelIds: readonly string[];
-  readonly taken?: TakenEntries;
   readonly omissions: readonly Omission[];
 }
 
@@ -175,7 +173,7 @@ function withField<Fields extends object>(target: Fields, source: Fields, field:
   return next;
 }
 
-/** The backup wins, unless a rehearsal has changed the setting. One that it has not set stays as the user has. */
+/** The backup wins, unless the swarm has changed the setting since an earlier one. One that it has not set stays as the user has. */
 function restoredSpec({ own, offered, isSettingChanged }: Division): ClusterSpec {
   const isTaken = (name: string, value: unknown) => !(isSettingChanged.get(name) ?? value === undefined);
   const [ours, theirs] = [ingressOf(own), ingressOf(offered)];
@@ -248,10 +246,13 @@ export function restoredSettings(
   const named = new Set(omissions.map(({ what }) => what));
   return {
     channelIds,
-    ...(!keepsOwn && { taken: takenEntries(current, saved, cluster) }),
     cluster: withRecovery(
       { ...cluster, ...(backupKey && { backupKey }) },
-      { ...recoveryOf({ cluster }), formerClusterIds: formerIdsAfter(current, saved) },
+      {
+        ...recoveryOf({ cluster }),
+        formerClusterIds: formerIdsAfter(current, saved),
+        ...(!keepsOwn && { taken: takenEntries(current, saved, cluster) }),
+      },
     ),
     omissions: [
       ...omissions,

@@ -3,8 +3,9 @@ import { describe, it } from 'node:test';
 import * as fc from 'fast-check';
 import { accessOf, grantsOf, usersOf, withAccess, withoutAccount } from '../../../../lib/access/accounts.ts';
 import type { Cluster, IngressSpec } from '../../../../lib/domain/objects.ts';
+import { takeOverStep } from '../../../../manager/operations/recovery/core/rehearsal.ts';
 import { recoveryOf, withRecovery } from '../../../../manager/rules/swarm/recovery.ts';
-import { cluster, NOW_MS } from '../../api/cluster-samples.ts';
+import { cluster, NOW_MS, settle } from '../../api/cluster-samples.ts';
 import { app, host, notes, plan, SPEC } from './old-swarm.ts';
 
 const KINDS = [
@@ -107,6 +108,16 @@ const restoring = (backup: Cluster, swarm: Cluster) => plan([backup, host('a')],
 const restoredInto = (backup: Cluster, swarm: Cluster) => restoring(backup, swarm).settings[0];
 const later = (swarm: Cluster): Cluster => ({ ...swarm, updatedAtMs: swarm.updatedAtMs + 1 });
 
+const takenOver = (swarm: Cluster): Cluster =>
+  settle((view, { nowMs }) => ({ changes: takeOverStep(view, nowMs) }), [swarm]).view.cluster ??
+  assert.fail();
+
+/** Returns the swarm as a manager of 0.4.0 would have stored it. */
+function withoutRecord(swarm: Cluster): Cluster {
+  const { taken: _, ...recovery } = recoveryOf({ cluster: swarm });
+  return withRecovery(swarm, recovery);
+}
+
 /** Its clock is behind that of the standby. */
 const PRODUCTION = KINDS.reduce(
   (swarm, kind) => withNew(swarm, kind, 'ada', 'first'),
@@ -132,8 +143,10 @@ describe('the backup of a successor, in the swarm that it has replaced', () => {
 
   it('needs it again when the two swarms change roles once more', () => {
     const returned = without(restoredInto(STANDBY, PRODUCTION), 'token', 'ada');
-    const { rehearsal: _, ...recovery } = recoveryOf({ cluster: STANDBY });
-    assert.throws(() => restoring(returned, withRecovery(STANDBY, recovery)), /may have revoked token ada$/);
+    assert.throws(
+      () => restoring(returned, withoutRecord(takenOver(STANDBY))),
+      /may have revoked token ada$/,
+    );
   });
 
   it('brings back nothing that this swarm has revoked', () => {
@@ -272,16 +285,31 @@ describe('a later backup on a standby', () => {
   });
 
   it('needs consent if a manager of 0.4.0 has not stored what the standby has taken', () => {
-    const { rehearsal: { taken: _, ...rehearsal } = assert.fail(), ...recovery } = recoveryOf({
-      cluster: STANDBY,
-    });
-    const standby = withRecovery(STANDBY, { ...recovery, rehearsal });
     const backup = without(PRODUCTION, 'token', 'ada');
-    assert.throws(
-      () => restoring({ ...backup, updatedAtMs: NOW_MS + 1 }, standby),
-      /may have revoked token ada$/,
-    );
-    assert.deepEqual(doorsOf(restoredInto(backup, standby)), doorsOf(standby));
+    for (const standby of [STANDBY, takenOver(STANDBY)].map(withoutRecord)) {
+      assert.throws(
+        () => restoring({ ...backup, updatedAtMs: NOW_MS + 1 }, standby),
+        /may have revoked token ada$/,
+      );
+      assert.deepEqual(doorsOf(restoredInto(backup, standby)), doorsOf(standby));
+    }
+  });
+
+  it('brings the last changes of the old swarm after the take-over too', () => {
+    const changed = withNew(without(PRODUCTION, 'token', 'ada'), 'middleware', 'ada', 'second');
+    const backup = later(withNew(changed, 'storage', 'new', 'x'));
+    assert.deepEqual(doorsOf(restoredInto(backup, takenOver(STANDBY))), doorsOf(backup));
+  });
+
+  it('leaves the accounts that a swarm has taken over when it rehearses another one', () => {
+    const successor = takenOver(STANDBY);
+    for (const swarm of [successor, restoredInto(later(PRODUCTION), successor)]) {
+      const next = restoredInto(cluster({ id: 'other' }), swarm);
+      assert.deepEqual(
+        [doorsOf(next), recoveryOf({ cluster: next }).formerClusterIds],
+        [doorsOf(successor), ['old', 'other']],
+      );
+    }
   });
 
   it('replaces the rehearsal of another swarm, each time', () => {
@@ -360,7 +388,7 @@ describe('a later backup on a standby', () => {
   it('opens nothing that either swarm has closed, whichever backups are restored in whichever order', async () => {
     const step = fc.oneof(
       fc.record({ on: fc.constantFrom('production', 'standby'), change }),
-      fc.record({ backupsAgo: fc.constantFrom(0, 0, 1, 2) }),
+      fc.record({ backupsAgo: fc.constantFrom(0, 0, 1, 2), takesOver: fc.constantFrom(false, false, true) }),
     );
     await fc.assert(
       fc.property(fc.array(step, { maxLength: 30, size: 'max' }), (steps) => {
@@ -380,6 +408,7 @@ describe('a later backup on a standby', () => {
           backups.unshift({ swarm: swarms.production, closed: [...closed.production] });
           const backup = backups[Math.min(one.backupsAgo, backups.length - 1)] ?? assert.fail();
           swarms.standby = restoredInto(backup.swarm, swarms.standby);
+          if (one.takesOver) swarms.standby = takenOver(swarms.standby);
           for (const door of backup.closed) closed.standby.add(door);
           assert.deepEqual(
             doorsOf(swarms.standby).filter((door) => closed.standby.has(door)),
