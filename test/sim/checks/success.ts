@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import type { Service } from '../../../lib/domain/objects.ts';
 import { isJob, replicasOf } from '../../../lib/services/service-mode.ts';
 import { isRunning } from '../../../manager/orchestrator/slots.ts';
+import { createMountLookup } from '../../../manager/rules/volumes/volume-users.ts';
 import type { StoreView } from '../../../manager/store/store.ts';
 import type { CommandResult } from '../cluster/command-line.ts';
 import { whileWatching } from '../cluster/command-line.ts';
@@ -86,6 +87,14 @@ function watchSuccessors(world: World, unchanged: readonly Service[]) {
   };
 }
 
+/** Returns the IDs of the services that a backup or restore has stopped. */
+function heldServiceIds(view: StoreView): readonly string[] {
+  const usersOf = createMountLookup(view);
+  return [...view.volumes.values()]
+    .flatMap(({ id, hold }) => (hold === undefined ? [] : usersOf(id)))
+    .map(({ id }) => id);
+}
+
 /** Runs a command that waits for these versions, which are given by the names of their services. */
 export async function expectRunning(
   world: World,
@@ -98,8 +107,11 @@ export async function expectRunning(
   const unchanged = [...(world.view?.services.values() ?? [])].filter(isAsked);
   const unchangedIds = unchanged.map(({ id }) => id);
   const successors = watchSuccessors(world, unchanged);
+  // A backup may stop a service before the command learns of its success, at which deploy-check.ts looks.
+  const heldIds = new Set<string>();
   const look = (view: StoreView): void => {
     successors.look(view);
+    for (const id of heldServiceIds(view)) heldIds.add(id);
     for (const service of view.services.values()) {
       const version = missing.get(service.spec.name);
       if (version === undefined || !(isAsked(service) || unchangedIds.includes(service.id))) continue;
@@ -114,9 +126,9 @@ export async function expectRunning(
       !missing.has(name) || successors.hasRun(name),
       `success: version ${version} of ${name} has not run`,
     );
-    if (service !== undefined && world.versions.flawOf(service.spec.task) !== 'crashes')
-      checkServed(world, service, result);
-    else if (
+    if (service !== undefined && world.versions.flawOf(service.spec.task) !== 'crashes') {
+      if (!heldIds.has(service.id)) checkServed(world, service, result);
+    } else if (
       world.isCalm &&
       service !== undefined &&
       replicasOf(service.spec.mode) > 0 &&
