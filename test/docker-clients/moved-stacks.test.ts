@@ -25,8 +25,14 @@ async function create(kind: string, body: unknown): Promise<string> {
   return Id;
 }
 
+/** Docker answers before it has allocated the network, which has no driver and no subnet until then. */
+async function createNetwork(body: object): Promise<void> {
+  const id = await create('network', { ...body, Scope: 'swarm' });
+  await eventually('an allocated network', async () => (await call('GET', `/networks/${id}`)).Driver !== '');
+}
+
 async function inDocker(requests: readonly ApiRequest[]): Promise<DockerObjects> {
-  for (const body of bodiesOf(requests, 'network')) await create('network', { ...body, Scope: 'swarm' });
+  for (const body of bodiesOf(requests, 'network')) await createNetwork(body);
   const files: DockerObjects['files'][number][] = [];
   for (const kind of ['secret', 'config'] as const) {
     for (const body of bodiesOf(requests, kind)) {
@@ -53,7 +59,9 @@ async function readSwarm(files: DockerObjects['files']): Promise<DockerObjects> 
     services.flatMap(({ Spec }) => Spec.TaskTemplate.Networks?.map(({ Target }) => Target) ?? []),
   );
   const networks: DockerNetwork[] = await Promise.all([...ids].map((id) => call('GET', `/networks/${id}`)));
-  const tasks: DockerTask[] = await call('GET', '/tasks');
+  // Docker still lists the tasks of earlier tests for a moment.
+  const listed: DockerTask[] = await call('GET', '/tasks');
+  const tasks = listed.filter(({ ServiceID }) => services.some(({ ID }) => ID === ServiceID));
   return { services, networks, tasks, files };
 }
 
@@ -81,8 +89,8 @@ describe('stacks, as a real engine returns them', { skip: whyNoEngine() }, () =>
 
   it('keeps the subnet that a user chose, and the port that Docker chose', async () => {
     const IPAM = { Config: [{ Subnet: '10.20.0.0/24' }] };
-    await create('network', { Name: 'pinned', Driver: 'overlay', IPAM });
-    await create('network', { Name: 'free', Driver: 'overlay', Internal: true, Options: { encrypted: '' } });
+    await createNetwork({ Name: 'pinned', Driver: 'overlay', IPAM });
+    await createNetwork({ Name: 'free', Driver: 'overlay', Internal: true, Options: { encrypted: '' } });
     await create('service', {
       Name: 'web',
       TaskTemplate: {
