@@ -139,7 +139,7 @@ export function addSwarmRestore(parent: SkepCommand, context: Context): void {
     .option('--keep-volumes', 'Keep the volumes that the swarm already has, instead of refusing')
     .option(
       '--allow-unprotected',
-      'Accept that this swarm lacks the encryption, autolock or proxy of the old one',
+      'Accept that this swarm lacks a protection of the old one, or keeps what that has revoked',
     )
     .option('--allow-shares', 'Let a rehearsal write to the shares that the old swarm mounts')
     .option('--take-over', 'Replace the old swarm at once, without a rehearsal')

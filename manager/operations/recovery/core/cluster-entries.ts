@@ -57,7 +57,7 @@ function entry({ kind, name }: EntryName, data: unknown): ClusterEntry {
 }
 
 /** An account includes its grants. Tokens come after their owners. */
-export function accessEntries(cluster: Cluster): readonly ClusterEntry[] {
+function accessEntries(cluster: Cluster): readonly ClusterEntry[] {
   const { tokens, grants, shares, signOn } = accessOf(cluster);
   const account = (kind: 'user' | 'token' | 'context' | 'group', name: string, proof: string) =>
     entry({ kind, name }, [proof, rightsOfGrantee(cluster, { kind, name })]);

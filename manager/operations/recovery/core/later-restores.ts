@@ -7,34 +7,60 @@ import { failedPrecondition } from '../../../../lib/errors.ts';
 import { shortList } from '../../../../lib/lists.ts';
 import type { Omission } from '../../../../proto/backup-messages.ts';
 import { recoveryOf } from '../../../rules/swarm/recovery.ts';
-import { accessEntries, type EntryName, entriesOf, entryKey, withoutEntry } from './cluster-entries.ts';
+import { type EntryName, entriesOf, entryKey, withoutEntry } from './cluster-entries.ts';
 
 /** Returns the IDs of the swarm and of those that it was restored from. */
 function lineOf(cluster: Cluster): readonly string[] {
   return [...recoveryOf({ cluster }).formerClusterIds, cluster.id];
 }
 
-/** Returns what the swarm has from an earlier backup, unless it has taken that over and `saved` is of a stranger. */
-function takenBefore(current: Cluster, saved: Cluster): TakenEntries | undefined {
+/** What a backup is to the swarm that restores it. */
+type Relation =
+  /** The two swarms have no past in common. */
+  | 'unrelated'
+  /** The record of an earlier backup of the same swarm shows which of the two has changed what. */
+  | 'update'
+  /** The swarm has already seen all that the backup has. */
+  | 'seen'
+  /** They have a past in common, and nothing shows which of the two has changed what. */
+  | 'diverged';
+
+function relationOf(current: Cluster, saved: Cluster): Relation {
   const { taken } = recoveryOf({ cluster: current });
-  return taken?.isTakenOver === true && !lineOf(saved).includes(taken.clusterId) ? undefined : taken;
+  if (saved.id === current.id) return 'seen';
+  if (saved.id === taken?.clusterId) {
+    // The version and the time disagree if the state or a clock of that swarm has gone back.
+    if (saved.version <= taken.version && saved.updatedAtMs <= taken.updatedAtMs) return 'seen';
+    const isNewer = saved.version >= taken.version && saved.updatedAtMs >= taken.updatedAtMs;
+    // What it has restored from another swarm since may be older than what this one knows.
+    const hasSamePast = lineOf(saved).every((id) => id === saved.id || taken.formerClusterIds.includes(id));
+    if (isNewer && hasSamePast) return 'update';
+  }
+  return lineOf(saved).some((id) => lineOf(current).includes(id)) ? 'diverged' : 'unrelated';
 }
 
-/**
- * Reports whether the swarm keeps its own accounts and settings, because it shares its past with that of the backup. The
- * exception is a newer backup of the swarm from which it has them, or one of that swarm's successor.
- */
+/** Returns the record of the entries that the backup updates, or replaces during a rehearsal. */
+function takenBefore(current: Cluster, saved: Cluster): TakenEntries | undefined {
+  const { taken } = recoveryOf({ cluster: current });
+  const relation = relationOf(current, saved);
+  return relation === 'update' || (relation === 'unrelated' && !taken?.isTakenOver) ? taken : undefined;
+}
+
+/** Reports whether the swarm keeps its own accounts and settings, and takes none from the backup. */
 export function isContinued(current: Cluster | undefined, saved: Cluster | undefined): boolean {
-  if (current === undefined || saved === undefined) return false;
-  const [ours, theirs, taken] = [lineOf(current), lineOf(saved), takenBefore(current, saved)];
-  if (taken?.clusterId === saved.id) return saved.updatedAtMs <= taken.updatedAtMs;
-  if (ours.includes(saved.id) || theirs.includes(current.id)) return true;
-  return theirs.some((id) => ours.includes(id)) && theirs.every((id) => id !== taken?.clusterId);
+  const relation = current && saved && relationOf(current, saved);
+  return relation === 'seen' || relation === 'diverged';
+}
+
+/** Reports whether the swarm has had the objects of the backup as its own, and so may lack one on purpose. */
+export function mayHaveRemoved(current: Cluster | undefined, saved: Cluster | undefined): boolean {
+  const taken = current && saved && takenBefore(current, saved);
+  return isContinued(current, saved) || taken?.isTakenOver === true;
 }
 
 /** Returns the swarms that `current` continues after the restore. A rehearsal of another one replaces the earlier. */
 export function formerIdsAfter(current: Cluster, saved: Cluster): readonly string[] {
-  const taken = isContinued(current, saved) ? undefined : takenBefore(current, saved);
+  const taken = takenBefore(current, saved);
   const replaced = taken === undefined ? [] : [taken.clusterId, ...taken.formerClusterIds];
   const kept = recoveryOf({ cluster: current }).formerClusterIds.filter((id) => !replaced.includes(id));
   return [...new Set([...kept, ...lineOf(saved)])];
@@ -54,20 +80,16 @@ function digestsOf(entries: readonly ClusterEntry[]): ReadonlyMap<string, string
   return new Map(entries.map((entry) => [entryKey(entry), entry.digest]));
 }
 
-/** Reports whether a continued swarm has seen all that the swarm of the backup had done until then. */
-function isOfItsPast(current: Cluster, saved: Cluster): boolean {
-  const { taken, formerClusterIds } = recoveryOf({ cluster: current });
-  if (current.id === saved.id || taken?.clusterId === saved.id) return true;
-  // Without a record, as after a restore by 0.4.0, any backup that is newer than this swarm may be unknown to it.
-  const isOlder = saved.updatedAtMs <= current.createdAtMs;
-  return isOlder && formerClusterIds.includes(saved.id) && !lineOf(saved).includes(current.id);
-}
+/** These let nobody in, and send no data anywhere. */
+const HARMLESS_KINDS: readonly ClusterEntry['kind'][] = ['setting', 'limit', 'entry-point'];
 
-/** Throws if the swarm keeps accounts that the other one, which has gone its own way, may have revoked. */
+/** Throws if the swarm would keep an entry that the other one may have revoked. */
 export function requireCurrentAccounts(current: Cluster, saved: Cluster): void {
-  if (!isContinued(current, saved) || isOfItsPast(current, saved)) return;
+  if (relationOf(current, saved) !== 'diverged') return;
   const there = digestsOf(entriesOf(saved));
-  const doubtful = accessEntries(current).filter((entry) => there.get(entryKey(entry)) !== entry.digest);
+  const doubtful = entriesOf(current).filter(
+    (entry) => !HARMLESS_KINDS.includes(entry.kind) && there.get(entryKey(entry)) !== entry.digest,
+  );
   if (doubtful.length === 0) return;
   throw failedPrecondition(
     `both swarms go back to the same one, and that of the backup may have revoked ${shortList(doubtful.map(entryKey))}`,
@@ -142,7 +164,8 @@ export function takenEntries(current: Cluster, saved: Cluster, next: Cluster): T
       entry.kind === 'setting' || before.has(entryKey(entry)) || now.get(entryKey(entry)) === entry.digest,
   );
   const { formerClusterIds } = recoveryOf({ cluster: saved });
-  return { clusterId: saved.id, updatedAtMs: saved.updatedAtMs, items, formerClusterIds, isTakenOver };
+  const { id: clusterId, version, updatedAtMs } = saved;
+  return { clusterId, version, updatedAtMs, items, formerClusterIds, isTakenOver };
 }
 
 /** Names what `next` lacks of the backup or has in another form, and what it has lost. `planShares` names the shares. */

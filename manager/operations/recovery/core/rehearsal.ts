@@ -16,7 +16,7 @@ import {
 } from '../../../rules/swarm/recovery.ts';
 import type { ObjectTables } from '../../../store/core/indexes.ts';
 import { requireCluster, type StoreView } from '../../../store/store.ts';
-import { isContinued } from './later-restores.ts';
+import { mayHaveRemoved } from './later-restores.ts';
 import type { RestoredData, Restoring } from './restored-data.ts';
 
 /** So many services always fit in one transaction. */
@@ -120,7 +120,9 @@ export function planRepositories({ view, saved, restore }: Restoring, { services
   const addedActive = restored.filter(
     ({ id, spec }) => !view.repositories.has(id) && (!spec.suspended || isSuspended(saved, id)),
   );
-  const [added, removed] = isContinued(view.cluster, saved.cluster) ? [[], addedActive] : [addedActive, []];
+  const [added, removed] = mayHaveRemoved(view.cluster, saved.cluster)
+    ? [[], addedActive]
+    : [addedActive, []];
   return {
     restored: restored.map((one) => repositoryWith(one, true)),
     changed: [...known, ...unknown].map((one) => repositoryWith(one, true)),

@@ -1,129 +1,24 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import * as fc from 'fast-check';
-import { accessOf, grantsOf, usersOf, withAccess, withoutAccount } from '../../../../lib/access/accounts.ts';
-import type { Cluster, IngressSpec } from '../../../../lib/domain/objects.ts';
-import { takeOverStep } from '../../../../manager/operations/recovery/core/rehearsal.ts';
-import { recoveryOf, withRecovery } from '../../../../manager/rules/swarm/recovery.ts';
-import { cluster, NOW_MS, settle } from '../../api/cluster-samples.ts';
-import { app, host, notes, plan, SPEC } from './old-swarm.ts';
+import { accessOf, usersOf, withAccess } from '../../../../lib/access/accounts.ts';
+import type { Cluster } from '../../../../lib/domain/objects.ts';
+import { recoveryOf } from '../../../../manager/rules/swarm/recovery.ts';
+import { cluster, NOW_MS } from '../../api/cluster-samples.ts';
+import { app, host, notes, plan } from './old-swarm.ts';
 
-const KINDS = [
-  'user',
-  'token',
-  'group',
-  'grant',
-  'share',
-  'channel',
-  'storage',
-  'proxy',
-  'middleware',
-] as const;
-type Kind = (typeof KINDS)[number];
-
-function ingressOf({ spec }: Cluster): IngressSpec {
-  return spec.ingress ?? { trustedProxies: [], entryPoints: {}, middlewares: {} };
-}
-
-function withIngress(swarm: Cluster, changed: Partial<IngressSpec>): Cluster {
-  return { ...swarm, spec: { ...swarm.spec, ingress: { ...ingressOf(swarm), ...changed } } };
-}
-
-function without(swarm: Cluster, kind: Kind, name: string): Cluster {
-  const { grants, shares } = accessOf(swarm);
-  const { trustedProxies, middlewares } = ingressOf(swarm);
-  const recovery = recoveryOf({ cluster: swarm });
-  const { [`${name}.basicauth.users`]: _, ...others } = middlewares;
-  const channels = (swarm.alerting?.channels ?? []).filter((channel) => channel.name !== name);
-  const backups = recovery.backups.filter(({ spec }) => spec.to !== `/${name}`);
-  return {
-    user: withoutAccount(swarm, { kind: 'user', name }),
-    token: withoutAccount(swarm, { kind: 'token', name }),
-    group: withoutAccount(swarm, { kind: 'group', name }),
-    grant: withAccess(swarm, {
-      grants: grants.filter(({ grantee }) => grantee.kind !== 'user' || grantee.name !== name),
-    }),
-    share: withAccess(swarm, { shares: shares.filter(({ stack }) => stack !== name) }),
-    channel: { ...swarm, alerting: { channels, silences: [] } },
-    storage: withRecovery(swarm, { ...recovery, backups }),
-    proxy: withIngress(swarm, { trustedProxies: trustedProxies.filter((range) => range !== name) }),
-    middleware: withIngress(swarm, { middlewares: others }),
-  }[kind];
-}
-
-/** Adds an entry, or gives the one with this name another `secret`. */
-function withNew(before: Cluster, kind: Kind, name: string, secret: string): Cluster {
-  const swarm = without(before, kind, name);
-  const { users, tokens, grants, shares } = accessOf(swarm);
-  const { trustedProxies, middlewares } = ingressOf(swarm);
-  const recovery = recoveryOf({ cluster: swarm });
-  const made = { name, createdAtMs: 1 };
-  const grant = (to: 'user' | 'token' | 'group') =>
-    ({ grantee: { kind: to, name }, right: { role: 'viewer', stack: secret }, createdAtMs: 1 }) as const;
-  const channel = {
-    ...made,
-    id: secret,
-    kind: 'webhook',
-    address: secret,
-    recipients: [],
-    sender: '',
-  } as const;
-  const backup = { spec: { ...SPEC, to: `/${name}`, secret }, environment: {} };
-  const hasUser = users.some((user) => user.name === name);
-  return {
-    user: withAccess(swarm, { users: [...users, { ...made, passwordHash: secret }] }),
-    token: withAccess(swarm, {
-      tokens: [...tokens, { ...made, hash: secret }],
-      grants: [...grants, grant('token')],
-    }),
-    group: withAccess(swarm, { grants: [...grants, grant('group')] }),
-    grant: withAccess(swarm, { grants: hasUser ? [...grants, grant('user')] : grants }),
-    share: withAccess(swarm, { shares: [...shares, { ...made, kind: 'port', name: secret, stack: name }] }),
-    channel: {
-      ...swarm,
-      alerting: { channels: [...(swarm.alerting?.channels ?? []), channel], silences: [] },
-    },
-    storage: withRecovery(swarm, { ...recovery, backups: [...recovery.backups, backup] }),
-    proxy: withIngress(swarm, { trustedProxies: [...trustedProxies, `${name}-${secret}`] }),
-    middleware: withIngress(swarm, { middlewares: { ...middlewares, [`${name}.basicauth.users`]: secret } }),
-  }[kind];
-}
-
-/** Returns everything that lets somebody in, or sends data somewhere. */
-function doorsOf(swarm: Cluster): readonly string[] {
-  const { tokens, shares } = accessOf(swarm);
-  return [
-    ...usersOf(swarm).map(({ name, passwordHash }) => `user ${name} ${passwordHash}`),
-    ...tokens.map(({ name, hash }) => `token ${name} ${hash}`),
-    ...grantsOf(swarm).map(({ grantee, right }) => `grant ${grantee.kind} ${grantee.name} ${right.stack}`),
-    ...shares.map(({ stack, name }) => `share ${stack} ${name}`),
-    ...(swarm.alerting?.channels ?? []).map(({ name, address }) => `channel ${name} ${address}`),
-    ...recoveryOf({ cluster: swarm }).backups.map(({ spec }) => `storage ${spec.to} ${spec.secret}`),
-    ...ingressOf(swarm).trustedProxies.map((range) => `proxy ${range}`),
-    ...Object.entries(ingressOf(swarm).middlewares).map((label) => `middleware ${label.join(' ')}`),
-  ].sort();
-}
-
-const restoring = (backup: Cluster, swarm: Cluster) => plan([backup, host('a')], [swarm, host('x')]);
-const restoredInto = (backup: Cluster, swarm: Cluster) => restoring(backup, swarm).settings[0];
-const later = (swarm: Cluster): Cluster => ({ ...swarm, updatedAtMs: swarm.updatedAtMs + 1 });
-
-const takenOver = (swarm: Cluster): Cluster =>
-  settle((view, { nowMs }) => ({ changes: takeOverStep(view, nowMs) }), [swarm]).view.cluster ??
-  assert.fail();
-
-/** Returns the swarm as a manager of 0.4.0 would have stored it. */
-function withoutRecord(swarm: Cluster): Cluster {
-  const { taken: _, ...recovery } = recoveryOf({ cluster: swarm });
-  return withRecovery(swarm, recovery);
-}
-
-/** Its clock is behind that of the standby. */
-const PRODUCTION = KINDS.reduce(
-  (swarm, kind) => withNew(swarm, kind, 'ada', 'first'),
-  cluster({ id: 'old', updatedAtMs: NOW_MS - 1_000 }),
-);
-const STANDBY = restoredInto(PRODUCTION, cluster({ id: 'new' }));
+import {
+  doorsOf,
+  later,
+  PRODUCTION,
+  restoredInto,
+  restoring,
+  STANDBY,
+  takenOver,
+  withIngress,
+  withNew,
+  without,
+  withoutRecord,
+} from './swarm-doors.ts';
 
 const SITE = app('web', [], {
   labels: {
@@ -152,6 +47,32 @@ describe('the backup of a successor, in the swarm that it has replaced', () => {
   it('brings back nothing that this swarm has revoked', () => {
     const production = without(PRODUCTION, 'token', 'ada');
     assert.deepEqual(doorsOf(restoredInto(STANDBY, production)), doorsOf(production));
+  });
+});
+
+describe('the backup of another swarm with the same ancestor', () => {
+  const revoked = later(without(PRODUCTION, 'token', 'ada'));
+
+  it('brings back nothing that the ancestor has revoked in between', () => {
+    const sibling = takenOver(STANDBY);
+    const newer = restoredInto(revoked, cluster({ id: 'newer' }));
+    for (const swarm of [newer, takenOver(newer)])
+      assert.deepEqual(doorsOf(restoredInto(sibling, swarm)), doorsOf(revoked));
+  });
+
+  it('needs consent in a swarm that has its accounts at second hand', () => {
+    const grandchild = restoredInto(takenOver(STANDBY), cluster({ id: 'third', createdAtMs: NOW_MS }));
+    assert.throws(() => restoring(revoked, grandchild), /may have revoked token ada$/);
+  });
+
+  it('needs consent to keep the password of a middleware, a proxy, a channel or a storage', () => {
+    for (const [kind, name] of [
+      ['middleware', 'ada'],
+      ['proxy', 'ada-first'],
+      ['channel', 'ada'],
+      ['storage', 'ada'],
+    ] as const)
+      assert.throws(() => restoring(without(STANDBY, kind, name), PRODUCTION), /may have revoked \S+ \S+$/);
   });
 });
 
@@ -199,6 +120,25 @@ describe('a later backup on a standby', () => {
       notes(planned),
       'token ada: this swarm removes it, because the backup no longer has it or the password of its owner',
     );
+  });
+
+  it('is still followed after the old swarm has restored one of its own', () => {
+    const backup = later(without(restoredInto(PRODUCTION, PRODUCTION), 'token', 'ada'));
+    assert.deepEqual(doorsOf(restoredInto(backup, STANDBY)), doorsOf(backup));
+  });
+
+  it('brings back nothing that the old swarm has restored from a past of the standby', () => {
+    const other = withNew(cluster({ id: 'other' }), 'token', 'zoe', 'z');
+    const successor = without(takenOver(restoredInto(other, cluster({ id: 'new' }))), 'token', 'zoe');
+    const standby = restoredInto(PRODUCTION, successor);
+    const backup = later(restoredInto(other, PRODUCTION));
+    assert.deepEqual(doorsOf(restoredInto(backup, standby)), doorsOf(standby));
+  });
+
+  it('needs consent if the clock or the state of the old swarm has gone back', () => {
+    const backup = later(without(PRODUCTION, 'token', 'ada'));
+    for (const back of [{ updatedAtMs: 0 }, { version: 0 }])
+      assert.throws(() => restoring({ ...backup, ...back }, STANDBY), /may have revoked token ada$/);
   });
 
   it('leaves the settings that the standby has changed, and brings the others', () => {
@@ -287,11 +227,10 @@ describe('a later backup on a standby', () => {
   it('needs consent if a manager of 0.4.0 has not stored what the standby has taken', () => {
     const backup = without(PRODUCTION, 'token', 'ada');
     for (const standby of [STANDBY, takenOver(STANDBY)].map(withoutRecord)) {
-      assert.throws(
-        () => restoring({ ...backup, updatedAtMs: NOW_MS + 1 }, standby),
-        /may have revoked token ada$/,
-      );
-      assert.deepEqual(doorsOf(restoredInto(backup, standby)), doorsOf(standby));
+      // After a disaster, the new swarm is younger than every backup.
+      for (const createdAtMs of [1, NOW_MS])
+        assert.throws(() => restoring(backup, { ...standby, createdAtMs }), /may have revoked token ada$/);
+      assert.deepEqual(doorsOf(restoredInto(PRODUCTION, standby)), doorsOf(standby));
     }
   });
 
@@ -354,69 +293,6 @@ describe('a later backup on a standby', () => {
         notes(planned),
       ],
       [['old', 'own', 'new'], true, ''],
-    );
-  });
-
-  const change = fc.record({
-    kind: fc.constantFrom(...KINDS),
-    name: fc.constantFrom('ada', 'bob', 'ada-first'),
-    removes: fc.boolean(),
-  });
-  const apply = (
-    swarm: Cluster,
-    { kind, name, removes }: { kind: Kind; name: string; removes: boolean },
-    secret: string,
-  ) => (removes ? without(swarm, kind, name) : withNew(swarm, kind, name, secret));
-
-  it('makes a standby that nobody has changed equal to the old swarm', async () => {
-    const holds = (rounds: readonly (readonly Parameters<typeof apply>[1][])[]) => {
-      let [production, standby] = [PRODUCTION, STANDBY];
-      for (const [round, changes] of rounds.entries()) {
-        production = later(
-          changes.reduce((swarm, one, at) => apply(swarm, one, `s${round}-${at}`), production),
-        );
-        standby = restoredInto(production, standby);
-        assert.deepEqual(doorsOf(standby), doorsOf(production));
-      }
-    };
-    await fc.assert(fc.property(fc.array(fc.array(change), { maxLength: 4 }), holds), {
-      seed: 1,
-      numRuns: 100,
-    });
-  });
-
-  it('opens nothing that either swarm has closed, whichever backups are restored in whichever order', async () => {
-    const step = fc.oneof(
-      fc.record({ on: fc.constantFrom('production', 'standby'), change }),
-      fc.record({ backupsAgo: fc.constantFrom(0, 0, 1, 2), takesOver: fc.constantFrom(false, false, true) }),
-    );
-    await fc.assert(
-      fc.property(fc.array(step, { maxLength: 30, size: 'max' }), (steps) => {
-        const swarms = { production: PRODUCTION, standby: STANDBY };
-        // The standby can only know what production has closed up to the newest backup that it has seen.
-        const backups = [{ swarm: PRODUCTION, closed: [] as readonly string[] }];
-        const closed = { production: new Set<string>(), standby: new Set<string>() };
-        for (const [at, one] of steps.entries()) {
-          if ('change' in one) {
-            const before = doorsOf(swarms[one.on]);
-            swarms[one.on] = apply(swarms[one.on], one.change, `s${at}`);
-            const now = doorsOf(swarms[one.on]);
-            for (const door of before) if (!now.includes(door)) closed[one.on].add(door);
-            continue;
-          }
-          swarms.production = later(swarms.production);
-          backups.unshift({ swarm: swarms.production, closed: [...closed.production] });
-          const backup = backups[Math.min(one.backupsAgo, backups.length - 1)] ?? assert.fail();
-          swarms.standby = restoredInto(backup.swarm, swarms.standby);
-          if (one.takesOver) swarms.standby = takenOver(swarms.standby);
-          for (const door of backup.closed) closed.standby.add(door);
-          assert.deepEqual(
-            doorsOf(swarms.standby).filter((door) => closed.standby.has(door)),
-            [],
-          );
-        }
-      }),
-      { seed: 7, numRuns: 2_000 },
     );
   });
 });

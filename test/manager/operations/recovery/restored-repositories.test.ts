@@ -4,7 +4,7 @@ import type { Repository, StoreObject } from '../../../../lib/domain/objects.ts'
 import { STACK_LABEL } from '../../../../lib/text/labels.ts';
 import { takeOverStep } from '../../../../manager/operations/recovery/core/rehearsal.ts';
 import { isMissing } from '../../../../manager/operations/recovery/core/restore-plan.ts';
-import { NOW_MS, viewOf } from '../../api/cluster-samples.ts';
+import { cluster, NOW_MS, viewOf } from '../../api/cluster-samples.ts';
 import { MANAGER } from './backed-up-swarm.ts';
 import { after, app, host, NEW, notes, OLD, plan, repository } from './old-swarm.ts';
 
@@ -76,6 +76,22 @@ for (const stack of ['', 'bill']) {
       const { states, text } = restore([SAVED], [], stack, OLD);
       assert.deepEqual(states, [[], []]);
       assert.match(text, /skep gitops resume bill/);
+    });
+
+    it('waits for a user after a take-over, since the swarm may have removed it', () => {
+      const activeAfter = (isTakenOver: boolean) => {
+        const taken = {
+          clusterId: 'old',
+          version: 0,
+          updatedAtMs: 0,
+          items: [],
+          formerClusterIds: [],
+          isTakenOver,
+        };
+        const recovery = { backups: [], formerClusterIds: ['old'], isHintDismissed: false, taken };
+        return restore([SAVED], [], stack, [...NEW, cluster({ id: 'new', recovery })]).states[1];
+      };
+      assert.deepEqual([false, true].map(activeAfter), [[SAVED.id], []]);
     });
 
     it('leaves those of other stacks alone', () => {
