@@ -66,6 +66,7 @@ export const ABILITIES = {
   relayedSessions: 9,
   replicatedVolumes: 9,
   repositoryKeys: 9,
+  restoreConsents: 9,
   stackAlerts: 9,
   stackLimits: 9,
   standbyImages: 9,

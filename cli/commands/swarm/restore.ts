@@ -30,6 +30,8 @@ function choicesOf(flags: Flags): RestoreSwarmRequest['choices'] {
     allowsUnprotected: flags.allowUnprotected === true,
     allowsShares: flags.allowShares === true,
     takesOver: flags.takeOver === true,
+    ...(flags.keepAccounts === true && { keepsAccounts: true }),
+    ...(flags.serveLabels === true && { servesLabels: true }),
   };
 }
 
@@ -137,10 +139,9 @@ export function addSwarmRestore(parent: SkepCommand, context: Context): void {
   addListOption(command, '--empty <volume>', 'Start the services of a volume without its data');
   command
     .option('--keep-volumes', 'Keep the volumes that the swarm already has, instead of refusing')
-    .option(
-      '--allow-unprotected',
-      'Accept that this swarm lacks a protection of the old one, or keeps what that has revoked',
-    )
+    .option('--keep-accounts', 'Keep accounts and settings that the swarm of the backup may have revoked')
+    .option('--serve-labels', 'Serve the Traefik labels that the old swarm left to a proxy')
+    .option('--allow-unprotected', 'Accept that this swarm lacks the encryption or autolock of the old one')
     .option('--allow-shares', 'Let a rehearsal write to the shares that the old swarm mounts')
     .option('--take-over', 'Replace the old swarm at once, without a rehearsal')
     .option('--dry-run', 'Only show the plan')

@@ -32,6 +32,7 @@ import {
   withRecovery,
 } from '../../rules/swarm/recovery.ts';
 import { volumesOfService, whyLost } from '../../rules/volumes/volume-places.ts';
+import { requireAbility } from '../../store/core/manager-formats.ts';
 import { requireCluster, type StoreView } from '../../store/store.ts';
 import { callNode, resultOf } from '../call-node.ts';
 import { failedOutcome } from '../volumes/backups.ts';
@@ -227,6 +228,8 @@ async function restoreSwarm(
   return commit(store, (view) => {
     requireNoRestore(view);
     requireUsableNodes(view, choices.nodes);
+    if (choices.keepsAccounts === true) requireAbility(view, 'restoreConsents', '--keep-accounts');
+    if (choices.servesLabels === true) requireAbility(view, 'restoreConsents', '--serve-labels');
     const failed = unfinished(view);
     const earlier = failed?.backupId === backup.id ? failed : undefined;
     const nodes = Object.entries(earlier?.choices.nodes ?? {}).filter(

@@ -146,6 +146,8 @@ const FIFTH_FIELDS: FieldPaths = {
     ['recovery', 'backups', 'lastGood', 'stamps'],
     ['recovery', 'backups', 'verification'],
     ['recovery', 'taken'],
+    ['recovery', 'restore', 'choices', 'keepsAccounts'],
+    ['recovery', 'restore', 'choices', 'servesLabels'],
   ],
   node: [
     ['behindSinceMs'],

@@ -2,7 +2,7 @@
 // ended, and nothing stays that the old swarm has ended.
 
 import { accessOf, usersOf, withAccess } from '../../../../lib/access/accounts.ts';
-import type { Cluster, ClusterEntry, TakenEntries } from '../../../../lib/domain/objects.ts';
+import type { Cluster, ClusterEntry, RestoreChoices, TakenEntries } from '../../../../lib/domain/objects.ts';
 import { failedPrecondition } from '../../../../lib/errors.ts';
 import { shortList } from '../../../../lib/lists.ts';
 import type { Omission } from '../../../../proto/backup-messages.ts';
@@ -32,7 +32,7 @@ function relationOf(current: Cluster, saved: Cluster): Relation {
     // The version and the time disagree if the state or a clock of that swarm has gone back.
     if (saved.version <= taken.version && saved.updatedAtMs <= taken.updatedAtMs) return 'seen';
     const isNewer = saved.version >= taken.version && saved.updatedAtMs >= taken.updatedAtMs;
-    // What it has restored from another swarm since may be older than what this one knows.
+    // A swarm that has restored a third one since may have accounts that `current` has revoked.
     const hasSamePast = lineOf(saved).every((id) => id === saved.id || taken.formerClusterIds.includes(id));
     if (isNewer && hasSamePast) return 'update';
   }
@@ -47,7 +47,7 @@ function takenBefore(current: Cluster, saved: Cluster): TakenEntries | undefined
 }
 
 /** Reports whether the swarm keeps its own accounts and settings, and takes none from the backup. */
-export function isContinued(current: Cluster | undefined, saved: Cluster | undefined): boolean {
+export function keepsOwnEntries(current: Cluster | undefined, saved: Cluster | undefined): boolean {
   const relation = current && saved && relationOf(current, saved);
   return relation === 'seen' || relation === 'diverged';
 }
@@ -55,7 +55,7 @@ export function isContinued(current: Cluster | undefined, saved: Cluster | undef
 /** Reports whether the swarm has had the objects of the backup as its own, and so may lack one on purpose. */
 export function mayHaveRemoved(current: Cluster | undefined, saved: Cluster | undefined): boolean {
   const taken = current && saved && takenBefore(current, saved);
-  return isContinued(current, saved) || taken?.isTakenOver === true;
+  return keepsOwnEntries(current, saved) || taken?.isTakenOver === true;
 }
 
 /** Returns the swarms that `current` continues after the restore. A rehearsal of another one replaces the earlier. */
@@ -83,18 +83,23 @@ function digestsOf(entries: readonly ClusterEntry[]): ReadonlyMap<string, string
 /** These let nobody in, and send no data anywhere. */
 const HARMLESS_KINDS: readonly ClusterEntry['kind'][] = ['setting', 'limit', 'entry-point'];
 
-/** Throws if the swarm would keep an entry that the other one may have revoked. */
-export function requireCurrentAccounts(current: Cluster, saved: Cluster): void {
-  if (relationOf(current, saved) !== 'diverged') return;
+/** Returns a warning for each entry that stays although the other swarm may have revoked it. Throws without consent. */
+export function checkKeptEntries(
+  current: Cluster,
+  saved: Cluster,
+  choices: RestoreChoices,
+): readonly string[] {
+  if (relationOf(current, saved) !== 'diverged') return [];
   const there = digestsOf(entriesOf(saved));
-  const doubtful = entriesOf(current).filter(
-    (entry) => !HARMLESS_KINDS.includes(entry.kind) && there.get(entryKey(entry)) !== entry.digest,
-  );
-  if (doubtful.length === 0) return;
+  const doubtful = entriesOf(current)
+    .filter((entry) => !HARMLESS_KINDS.includes(entry.kind) && there.get(entryKey(entry)) !== entry.digest)
+    .map(entryKey);
+  if (doubtful.length === 0 || choices.keepsAccounts === true)
+    return doubtful.map((what) => `this swarm keeps ${what}, which that of the backup may have revoked`);
   throw failedPrecondition(
-    `both swarms go back to the same one, and that of the backup may have revoked ${shortList(doubtful.map(entryKey))}`,
+    `the two swarms have a common past, but this one cannot tell what has changed since; that of the backup may have revoked ${shortList(doubtful)}`,
     {
-      help: 'restore into a new swarm, or keep the accounts and settings of this one with --allow-unprotected',
+      help: 'restore into a new swarm, or keep the accounts and settings of this one with --keep-accounts',
     },
   );
 }

@@ -39,7 +39,7 @@ import { findObject } from '../../../store/core/indexes.ts';
 import { MAX_CHANGES_PER_ENTRY, MAX_ENTRY_BYTES } from '../../../store/core/pending-entry.ts';
 import { type DecisionContext, requireCluster, type StoreView } from '../../../store/store.ts';
 import { nameOfImage, serviceOmissions, servicesOfUsers, unusedVolumes } from './coverage.ts';
-import { requireCurrentAccounts } from './later-restores.ts';
+import { checkKeptEntries } from './later-restores.ts';
 import { oldNodesOf, withLabelsOf } from './node-map.ts';
 import { describeResumable, planRepositories, requireNoOtherRehearsal, withRehearsal } from './rehearsal.ts';
 import { lostRecord, newNodeOf, planData, type RestoredData, type Restoring } from './restored-data.ts';
@@ -257,8 +257,7 @@ function planSettings(
   const current = withOwnProxies(requireCluster(view), saved, restore.choices.stack);
   const isWhole = restore.choices.stack === '';
   if (!restore.choices.allowsUnprotected) requireProtection(current, old);
-  if (isWhole && !restore.hasSettings && !restore.choices.allowsUnprotected)
-    requireCurrentAccounts(current, old);
+  const warnings = isWhole && !restore.hasSettings ? checkKeptEntries(current, old, restore.choices) : [];
   if (isWhole && old.backupKey !== undefined) setBackupKeyRule(view, old.backupKey);
   const key = added.volumes.length > 0 && old.backupKey !== undefined ? { backupKey: old.backupKey } : {};
   const limited = isWhole ? current : withSavedLimits(current, saved, restore.choices.stack, services);
@@ -274,6 +273,7 @@ function planSettings(
     ),
     rehearsal,
     omissions,
+    warnings,
   };
 }
 
@@ -369,7 +369,7 @@ export function planRestore(restoring: Restoring, context: DecisionContext): Pla
   const [labels, oldLabels] = [settings.cluster, saved.cluster].map(
     (one) => one?.spec.ingress?.traefikLabels,
   );
-  if (!restore.choices.allowsUnprotected && (!isWhole || labels !== oldLabels))
+  if (restore.choices.servesLabels !== true && (!isWhole || labels !== oldLabels))
     requireUnservedLabels(withSettings, saved, puts);
   if (!isWhole && restore.choices.takesOver) {
     const ownIds = [...services, ...repositories.restored, ...certificates].map(({ id }) => id);
@@ -409,6 +409,7 @@ export function planRestore(restoring: Restoring, context: DecisionContext): Pla
       ],
       warnings: [
         ...keyWarnings(restoring, settings.cluster),
+        ...settings.warnings,
         ...data.warnings,
         ...ownership.warnings,
         ...planned.warnings,

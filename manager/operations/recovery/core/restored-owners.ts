@@ -27,7 +27,7 @@ import { createMountLookup } from '../../../rules/volumes/volume-users.ts';
 import { type ObjectTables, tablesOf } from '../../../store/core/indexes.ts';
 import { managersHave } from '../../../store/core/manager-formats.ts';
 import { stateFromObjects, viewOfState } from '../../../store/core/memory-state.ts';
-import { isContinued } from './later-restores.ts';
+import { keepsOwnEntries } from './later-restores.ts';
 import type { RestoredData, Restoring } from './restored-data.ts';
 
 export function isSameOwner(left: Ownership, right: Ownership): boolean {
@@ -161,7 +161,7 @@ export function meetsDeployers({ view, saved, restore }: Restoring, ofStack?: st
   const brought = [...saved.repositories.values()].filter(({ spec }) => stack === '' || spec.name === stack);
   return (
     hasGrant(view) ||
-    (stack === '' && !isContinued(view.cluster, saved.cluster) && hasGrant(saved)) ||
+    (stack === '' && !keepsOwnEntries(view.cluster, saved.cluster) && hasGrant(saved)) ||
     [...view.repositories.values(), ...brought].some(
       ({ spec }) => isLimitedRepository(spec) && counts(spec.name),
     )

@@ -25,7 +25,7 @@ import type { Ownership } from '../../../rules/owners/records.ts';
 import type { DecisionContext, StoreView } from '../../../store/store.ts';
 import { shareEntry } from './cluster-entries.ts';
 import { servicesOfUsers } from './coverage.ts';
-import { isContinued, wasTaken } from './later-restores.ts';
+import { keepsOwnEntries, wasTaken } from './later-restores.ts';
 import type { RestoredData, Restoring } from './restored-data.ts';
 import { describeConflict, isSameOwner, meetsDeployers } from './restored-owners.ts';
 
@@ -239,7 +239,7 @@ function usesShared(
 export function planShares(restoring: Restoring, data: RestoredData): readonly Omission[] {
   const { view, saved, restore } = restoring;
   const hasEnded = (share: Share) =>
-    isContinued(view.cluster, saved.cluster) || wasTaken(view.cluster, saved.cluster, shareEntry(share));
+    keepsOwnEntries(view.cluster, saved.cluster) || wasTaken(view.cluster, saved.cluster, shareEntry(share));
   const isLeftOut = (share: Share) =>
     restore.choices.stack === '' ? hasEnded(share) : isSameStack(share.stack, restore.choices.stack);
   const missing = accessOf(saved.cluster).shares.filter(

@@ -41,7 +41,7 @@ import {
   describeDifferences,
   divideEntries,
   formerIdsAfter,
-  isContinued,
+  keepsOwnEntries,
   takenEntries,
 } from './later-restores.ts';
 import type { Restoring } from './restored-data.ts';
@@ -78,7 +78,7 @@ export function requireUnservedLabels(
   throw failedPrecondition(
     `this swarm would serve the restored Traefik labels, and the old one did not: ${reason}`,
     {
-      help: 'first restore the proxy or run skep swarm update --traefik-labels ignore, or serve them with --allow-unprotected',
+      help: 'first restore the proxy or run skep swarm update --traefik-labels ignore, or serve them with --serve-labels',
     },
   );
 }
@@ -238,7 +238,7 @@ export function restoredSettings(
   services: readonly Service[],
 ): RestoredSettings {
   const saved = requireCluster(restoring.saved);
-  const keepsOwn = isContinued(current, saved);
+  const keepsOwn = keepsOwnEntries(current, saved);
   const { cluster, channelIds, omissions } = keepsOwn
     ? { cluster: current, channelIds: [], omissions: [] }
     : withEntries(restoring, divideEntries(current, saved), services);

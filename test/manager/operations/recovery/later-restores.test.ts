@@ -32,8 +32,11 @@ describe('the backup of a successor, in the swarm that it has replaced', () => {
   it('needs consent if that swarm has accounts that the successor may have revoked', () => {
     const backup = without(STANDBY, 'token', 'ada');
     assert.throws(() => restoring(backup, PRODUCTION), /may have revoked token ada$/);
-    const { settings } = plan([backup, host('a')], [PRODUCTION, host('x')], { allowsUnprotected: true });
-    assert.deepEqual(doorsOf(settings[0]), doorsOf(PRODUCTION));
+    const choosing = (choices: object) => plan([backup, host('a')], [PRODUCTION, host('x')], choices);
+    assert.throws(() => choosing({ allowsUnprotected: true }), { help: /--keep-accounts/ });
+    const planned = choosing({ keepsAccounts: true });
+    assert.deepEqual(doorsOf(planned.settings[0]), doorsOf(PRODUCTION));
+    assert.equal(notes(planned), 'this swarm keeps token ada, which that of the backup may have revoked');
   });
 
   it('needs it again when the two swarms change roles once more', () => {

@@ -439,7 +439,8 @@ describe('the restore of sites behind a proxy', () => {
   it('does not serve them without it, unless the user accepts that', () => {
     assert.throws(() => plan(old, ONE_NEW, { stack: 'shop' }), /would serve the restored Traefik labels/);
     assert.ok(restoredService(plan(old, [...ONE_NEW, edge], { stack: 'shop' }), 'web'));
-    assert.ok(restoredService(plan(old, ONE_NEW, { stack: 'shop', allowsUnprotected: true }), 'web'));
+    assert.throws(() => plan(old, ONE_NEW, { stack: 'shop', allowsUnprotected: true }), /would serve/);
+    assert.ok(restoredService(plan(old, ONE_NEW, { stack: 'shop', servesLabels: true }), 'web'));
   });
 
   it('knows the proxy before any service arrives', () => {
