@@ -20,8 +20,10 @@ import {
   withLateResult,
 } from '../../lib/services/version-history.ts';
 import { isSameName } from '../../lib/text/same-name.ts';
+import { unpackSpec } from '../../proto/packed-spec.ts';
 import { earlierRunOf } from '../rules/versions/earlier-run.ts';
 import { tasksForEndedSlots } from '../rules/versions/ended-slots.ts';
+import { revisionsOf } from '../rules/versions/service-revisions.ts';
 import { managersHave } from '../store/core/manager-formats.ts';
 import type { Decide, StoreView } from '../store/store.ts';
 import { withDependents } from './dependents.ts';
@@ -125,17 +127,18 @@ function returnsToOlderVersions(view: StoreView, job: Service, { turn }: Service
     );
 }
 
-/** The job waits for its last run to end, so the rollback of the dependent may be over by then. */
-function haveReturnedTogether(view: StoreView, job: Service, dependent: Service): boolean {
-  const deploy = view.deploysBy.ofService(job.id).at(-1);
-  return (
-    deploy?.action === 'rollback' &&
-    [job, dependent].every(({ id, specVersion }) =>
-      deploy.parts.some(
-        (part) => part.id === id && part.change === 'updated' && part.specVersion === specVersion,
-      ),
-    )
-  );
+/** Returns the key of the version that each kept deploy has asked for. The calls of Docker's client count as one deploy. */
+function askedKeys(view: StoreView, service: Service): ReadonlyMap<string, string> {
+  const revisions = revisionsOf(view, service);
+  const keys = new Map<string, string>();
+  for (const { id, runId = id, action, parts } of view.deploysBy.ofService(service.id)) {
+    const part = parts.find((one) => one.id === service.id);
+    // A rollback may leave a service in a version that needs what it has taken back.
+    if (action === 'rollback' && part?.change !== 'updated') continue;
+    const revision = revisions.find(({ number }) => number === part?.revision);
+    if (revision !== undefined) keys.set(runId, versionKey(unpackSpec(revision.packedSpec).task));
+  }
+  return keys;
 }
 
 /** Returns the run that a rollback has left before it completed, with the versions that were waiting for it. */
@@ -149,19 +152,22 @@ function withdrawnRun(
   const key = history?.returned?.leftKey;
   const leftTasks = view.tasksOfService(id).filter((task) => task.specVersion === specVersion - 1);
   if (key === undefined || resultOf(spec, leftTasks).isComplete) return earlier;
+  const jobKeys = askedKeys(view, job);
   const dependentKeys = dependents.flatMap((dependent) => {
     const tasks = view.tasksOfService(dependent.id);
     const current = dependent.spec.task;
-    const returnsToo =
-      dependent.updateStatus?.state === 'rollback_started' ||
-      hasJustReturned(dependent) ||
-      haveReturnedTogether(view, job, dependent);
+    // These need no other run than the one to which the job returns.
+    const unaffected = new Set<string>();
+    for (const [deployId, asked] of askedKeys(view, dependent))
+      if (jobKeys.get(deployId) === versionKey(spec.task)) unaffected.add(asked);
+    if (dependent.updateStatus?.state === 'rollback_started' || hasJustReturned(dependent))
+      unaffected.add(versionKey(current));
     const older =
       earlier === undefined && returnsToOlderVersions(view, job, dependent) ? [] : tasks.filter(isWanted);
     const versions = [current, ...older.map((task) => task.spec)];
     return [...new Map(versions.map((version) => [versionKey(version), version]))]
       .filter(([, version]) => !isCleared(dependent, tasks, version))
-      .flatMap(([waiting]) => (returnsToo && waiting === versionKey(current) ? [] : waiting));
+      .flatMap(([waiting]) => (unaffected.has(waiting) ? [] : waiting));
   });
   return dependentKeys.length === 0 ? undefined : { key, dependentKeys };
 }

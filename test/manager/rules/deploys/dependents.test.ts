@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { it } from 'node:test';
+import { describe, it } from 'node:test';
 import { OR_BACK, openApplication } from './application.ts';
 
 function fileOf(tag: string) {
@@ -81,4 +81,32 @@ it('a service restarts after the one that it depends on was removed', async () =
   app.endTask('web', 'FAILED');
   app.wait();
   assert.deepEqual(app.running(), ['web:1']);
+});
+
+describe('a service that the next deploy does not change, and that has never run,', () => {
+  const shopOf = (tag: string, apiTag = '1') => {
+    const { migrate, report } = fileOf(tag).services;
+    const deploy = { update_config: { failure_action: 'rollback' } };
+    const api = { image: `api:${apiTag}`, depends_on: report.depends_on };
+    return { services: { migrate: { ...migrate, deploy }, api } };
+  };
+
+  for (const [who, options] of Object.entries({ stack: OR_BACK, migration: {} })) {
+    it(`starts after its own migration when the ${who} is rolled back`, async () => {
+      const app = openApplication();
+      await app.deploy(shopOf('slow'));
+      await app.deployBriefly(shopOf('unmigrated'), options);
+      app.endTask('migrate', 'COMPLETE');
+      app.wait();
+      assert.deepEqual(app.running(), ['api:1']);
+    });
+  }
+
+  it('goes on waiting if its own migration has failed both times', async () => {
+    const app = openApplication();
+    await app.deploy(shopOf('1'));
+    await app.deploy(shopOf('unmigrated', '2'));
+    await app.deploy(shopOf('unmigrated', '2'));
+    assert.deepEqual(app.running(), ['api:1']);
+  });
 });
