@@ -8,6 +8,9 @@ export const RESPONSE_BOUNDS_MS = [5, 10, 25, 50, 100, 250, 500, 1_000, 2_500, 5
 /** How long the leader keeps the load statistics of a service. */
 export const LOAD_WINDOW_MS = 10 * 60_000;
 
+/** The load of a service counts as incomplete when a node has not reported for this time. */
+export const LATE_REPORT_MS = 4_000;
+
 /** Web requests that were sent to tasks. */
 export interface RequestCounts {
   readonly requests: number;
@@ -58,6 +61,8 @@ export interface LoadWindow {
   readonly completeSinceMs: number | undefined;
   /** IDs of connected nodes whose version does not report the load. */
   readonly silentNodes: readonly string[];
+  /** The last report of each node, by its ID. */
+  readonly nodes?: ReadonlyMap<string, { readonly receivedAtMs: number }>;
   /** By task ID. The empty ID stands for requests that found no task. */
   readonly tasks: ReadonlyMap<string, TaskWindow>;
   /** By the ID of the node. */

@@ -186,6 +186,8 @@ describe('a canary update under load', { skip }, () => {
     await pause(2_000);
     await Promise.all(cluster.hosts.map((host) => killHost(cluster.name, host)));
     await pause(10_000);
+    // The new daemons see no request themselves.
+    await load.stop();
     await Promise.all(cluster.hosts.map((host) => startHost(cluster.name, host)));
     const stateOf = async () => (await serviceOf(cluster, 'shop')).updateStatus?.state ?? '';
     await eventually('the update ends', async () =>

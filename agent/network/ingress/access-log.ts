@@ -12,6 +12,8 @@ import {
 const READ_INTERVAL_MS = 5_000;
 /** The number of bytes that are read in one turn of the event loop. */
 const PIECE_BYTES = 256 * 1024;
+/** The part of the log that a new daemon reads for the last answers of tasks: about 10,000 requests. */
+const RECALLED_BYTES = 4 * 1024 * 1024;
 
 interface LogReader {
   readonly path: string;
@@ -25,16 +27,18 @@ interface LogReader {
 /** Counts the requests in the access log of this node from now on. */
 export type AccessLog = Awaited<ReturnType<typeof followAccessLog>>;
 
-/** Starts at the end of the file, because earlier requests were counted by an earlier daemon. */
+/** An earlier daemon has counted the requests so far, but an update that goes on is still judged by the last of them. */
 export async function followAccessLog(path: string, clock: Clock) {
   const reader: LogReader = { path, counts: createAccessCounts(), file: undefined, offset: 0, partial: '' };
   reader.file = await open(path, 'r').catch(() => undefined);
-  reader.offset = (await reader.file?.stat())?.size ?? 0;
+  reader.offset = Math.max(0, ((await reader.file?.stat())?.size ?? 0) - RECALLED_BYTES);
   let pendingRead: Promise<void> = Promise.resolve();
   const catchUp = () => {
     pendingRead = pendingRead.then(() => readNewRecords(reader)).catch(() => undefined);
     return pendingRead;
   };
+  await catchUp();
+  reader.counts.reset();
   const stop = runPeriodically(clock, READ_INTERVAL_MS, catchUp);
   return {
     /** Reads the new lines of the log, and resolves with all requests counted so far. */

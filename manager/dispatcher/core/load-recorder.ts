@@ -2,6 +2,7 @@ import { isSilent } from '../../../lib/cluster/nodes.ts';
 import type { Task } from '../../../lib/domain/objects.ts';
 import {
   addCounts,
+  LATE_REPORT_MS,
   type LastAnswers,
   LOAD_WINDOW_MS,
   type LoadSample,
@@ -22,8 +23,6 @@ import { isServing } from './traffic-shares.ts';
 export const LOAD_PERIOD_MS = 1_000;
 /** The minimum interval between updates of the list of services, because the store changes all the time. */
 const SERVICES_PERIOD_MS = 500;
-/** The load of a service counts as incomplete when a node has not reported for this time. */
-const LATE_MS = 4_000;
 /** A connected node that sends no report for this time is assumed to run a version of Skep that cannot report. */
 const SILENT_MS = 15_000;
 /** The minimum interval between samples. It is below LOAD_PERIOD_MS, because reports may arrive a little early. */
@@ -227,7 +226,7 @@ function recordRates(report: NodeReport, sampledAtMs: number, { tasks }: Service
 
 function takeSample(window: ServiceRecord, view: StoreView, serviceId: string, nowMs: number): void {
   for (const id of window.lastAnswers.keys())
-    if (nowMs - (window.nodes.get(id)?.receivedAtMs ?? 0) > LATE_MS) window.lastAnswers.delete(id);
+    if (nowMs - (window.nodes.get(id)?.receivedAtMs ?? 0) > LATE_REPORT_MS) window.lastAnswers.delete(id);
   const silent: string[] = [];
   let requests = 0;
   let connections = 0;
@@ -235,7 +234,7 @@ function takeSample(window: ServiceRecord, view: StoreView, serviceId: string, n
   let isComplete = true;
   for (const { id, status } of view.nodes.values()) {
     const report = window.nodes.get(id);
-    if (report !== undefined && nowMs - report.receivedAtMs <= LATE_MS) {
+    if (report !== undefined && nowMs - report.receivedAtMs <= LATE_REPORT_MS) {
       window.missingSinceMs.delete(id);
       if (report.requestsPerSecond === undefined) isComplete = false;
       requests += report.requestsPerSecond ?? 0;

@@ -1,15 +1,26 @@
 // A version passes because the leader has seen it work. Time in which the leader could not hear of a failure proves nothing.
 
+import { isSilent, nodeName } from '../../../lib/cluster/nodes.ts';
+import { DEFAULT_UPDATE_DEADLINE_MS } from '../../../lib/defaults.ts';
 import type { Task } from '../../../lib/domain/objects.ts';
 import { ingressOf } from '../../../lib/ingress/ingress.ts';
+import { shortList } from '../../../lib/lists.ts';
+import { LATE_REPORT_MS } from '../../../lib/services/load-windows.ts';
 import { endedByItself } from '../../../lib/services/restart-rule.ts';
-import { type ServicePass, waitsUntil } from '../pass.ts';
+import { type ServicePass, waitsUntil, wakeAt } from '../pass.ts';
 import { endedWithin } from '../slots.ts';
 
 /** The time in which nodes report what has happened meanwhile, and visitors find another node. */
 const CATCH_UP_MS = 10_000;
 /** Nodes that keep coming and going hold a version up for no longer than this. */
 const MAX_DELAY_MS = 60_000;
+const REPORT_POLL_MS = 250;
+
+/** Why a watch whose time is over has no result. */
+export interface MissingReport {
+  readonly kind: 'wait' | 'failure';
+  readonly reason: string;
+}
 
 /** Returns when the reports about the task could last resume: with this leader, or with the return of its node. */
 function resumedAtMsOf({ view, context }: ServicePass, { nodeId }: Task): number {
@@ -38,4 +49,29 @@ export function isCatchingUp(scope: ServicePass, sinceMs: number, untilMs: numbe
   const isRecent = (atMs: number) => atMs > sinceMs && atMs <= nowMs && waitsUntil(scope, atMs + CATCH_UP_MS);
   const limitMs = Math.max(untilMs, leadingSinceMs) + MAX_DELAY_MS;
   return [leadingSinceMs, ...ofNodes].some((atMs) => atMs < limitMs && isRecent(atMs));
+}
+
+/** Waits for a report until the deadline of updates has passed since `doneAtMs`. */
+export function awaitReport(scope: ServicePass, doneAtMs: number, reason: string): MissingReport {
+  const { deadlineMs = DEFAULT_UPDATE_DEADLINE_MS } = scope.service.spec.update;
+  return { kind: deadlineMs === 0 || waitsUntil(scope, doneAtMs + deadlineMs) ? 'wait' : 'failure', reason };
+}
+
+/** A site without failed requests differs from one about which the nodes have said nothing. */
+export function missingRequests(scope: ServicePass, doneAtMs: number): MissingReport | undefined {
+  const { pass, view, context, service } = scope;
+  const { loads, nowMs, leadingSinceMs = 0 } = context;
+  if (loads === undefined) return undefined;
+  const window = loads.get(service.id);
+  const unheard = [...view.nodes.values()].filter((node) => {
+    if (isSilent(node) || window?.silentNodes.includes(node.id)) return false;
+    const report = window?.nodes?.get(node.id);
+    return report === undefined || nowMs - report.receivedAtMs > LATE_REPORT_MS;
+  });
+  if (unheard.length === 0) return undefined;
+  wakeAt(pass, nowMs + REPORT_POLL_MS);
+  const reason = `the requests at node ${shortList(unheard.map(nodeName))} are not known`;
+  // While any node reports, the others soon count as silent.
+  const heardAtMs = window?.samples.at(-1)?.atMs ?? 0;
+  return awaitReport(scope, Math.max(doneAtMs, leadingSinceMs, heardAtMs), reason);
 }

@@ -10,11 +10,12 @@ import {
   type UpdatePolicy,
 } from '../../../lib/domain/objects.ts';
 import { taskPlace } from '../../../lib/identifiers.ts';
+import { isWatchedUpdate } from '../../../lib/services/load-windows.ts';
 import { endedByItself, mayRestart } from '../../../lib/services/restart-rule.ts';
 import { stopGraceMsOf } from '../../../lib/services/sidecars.ts';
 import { killingDefaultText } from '../../../lib/services/stack-limits.ts';
 import type { OutdatedCheck } from '../../rules/versions/outdated.ts';
-import { type ServicePass, waitsUntil } from '../pass.ts';
+import type { ServicePass } from '../pass.ts';
 import {
   createdAtMsOf,
   groupSlots,
@@ -24,7 +25,13 @@ import {
   type Slot,
   slotPhase,
 } from '../slots.ts';
-import { endedWhileMonitored, isCatchingUp } from './interruptions.ts';
+import {
+  awaitReport,
+  endedWhileMonitored,
+  isCatchingUp,
+  type MissingReport,
+  missingRequests,
+} from './interruptions.ts';
 
 /**
  * The update state of a slot. `up-to-date`: nothing to do. `outdated`: still to be updated. `changing`: the new task is
@@ -231,20 +238,22 @@ export function missingReports(
   scope: ServicePass,
   progress: readonly SlotProgress[],
   doneAtMs: number,
-): { readonly kind: 'wait' | 'failure'; readonly reason: string } | undefined {
+): MissingReport | undefined {
   const { view, service } = scope;
   const attempts = progress.flatMap(({ slot }) => attemptsInSlot(service, slot));
   const isSeen = (task: Task) =>
     endedByItself(task) || (isRunning(task) && view.nodes.get(task.nodeId)?.status.state === 'ready');
   const isInterrupted = isCatchingUp(scope, service.updateStatus?.startedAtMs ?? 0, doneAtMs);
   if (attempts.length > 0 && !attempts.some(isSeen)) {
-    const { deadlineMs = DEFAULT_UPDATE_DEADLINE_MS } = service.spec.update;
-    const isWaiting = isInterrupted || deadlineMs === 0 || waitsUntil(scope, doneAtMs + deadlineMs);
-    return { kind: isWaiting ? 'wait' : 'failure', reason: 'no new task runs on a node that can be reached' };
+    const reason = 'no new task runs on a node that can be reached';
+    return isInterrupted ? { kind: 'wait', reason } : awaitReport(scope, doneAtMs, reason);
   }
-  return isInterrupted
-    ? { kind: 'wait', reason: 'watching it for longer, because a node was lost or the leader has changed' }
-    : undefined;
+  if (isInterrupted)
+    return {
+      kind: 'wait',
+      reason: 'watching it for longer, because a node was lost or the leader has changed',
+    };
+  return isWatchedUpdate(service) ? missingRequests(scope, doneAtMs) : undefined;
 }
 
 /** Returns the ended tasks that an update still needs to judge the slot; the reaper keeps them. */

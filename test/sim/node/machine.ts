@@ -71,12 +71,14 @@ export interface Keeper {
   readonly containers: Map<string, Container>;
   /** The web requests that its containers have answered, by task. They outlast the containers. */
   readonly answers: Map<string, TaskAnswers & { readonly serviceId: string }>;
+  /** A starved machine sends heartbeats, but reads no load before this time. */
+  starvedUntilMs: number;
   /** The connection of the current daemon. */
   link: { readonly process: SimProcess; readonly exits: Listeners<[ContainerState]> } | undefined;
 }
 
 export function createKeeper(instance: string): Keeper {
-  return { instance, containers: new Map(), answers: new Map(), link: undefined };
+  return { instance, containers: new Map(), answers: new Map(), starvedUntilMs: 0, link: undefined };
 }
 
 export function runningContainers({ containers }: Keeper): readonly Container[] {

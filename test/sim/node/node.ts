@@ -256,7 +256,11 @@ async function boot(world: World, machine: NodeMachine, process: SimProcess): Pr
       },
     },
     ingress: connectToProxy(world, machine),
-    readLoad: async (serviceIds) => serviceIds.map((id) => loadOf(machine, id, clock.nowMs())),
+    async readLoad(serviceIds) {
+      const starvedForMs = machine.keeper.starvedUntilMs - world.schedule.nowMs();
+      if (starvedForMs > 0) await pause(clock, starvedForMs);
+      return serviceIds.map((id) => loadOf(machine, id, clock.nowMs()));
+    },
     onSession: (message) => addresses?.follow(message.addresses?.items ?? []),
     onServing: () => addresses?.noteServing(),
     onRejected: () => undefined,

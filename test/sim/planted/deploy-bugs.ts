@@ -180,6 +180,18 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
     ],
   },
   {
+    name: 'passes a version whose requests no node has reported',
+    features: ['edits'],
+    rule: 'way back: ',
+    replacements: [
+      {
+        module: 'manager/orchestrator/rollout/interruptions',
+        from: 'if (unheard.length === 0)',
+        to: 'if (isPlanted || unheard.length === 0)',
+      },
+    ],
+  },
+  {
     name: 'runs a renamed writer with another command twice',
     features: ['edits'],
     rule: 'one writer: ',

@@ -141,7 +141,6 @@ function readTaskCounters({ tasks }: CountersByTask, isLive: (taskId: string) =>
 }
 
 interface ServiceCounters {
-  readonly lastFailures: LastFailures;
   readonly outcomes: { failures: number; successes: number };
   readonly statuses: Map<string, number>;
   readonly errors: Map<RequestError, number>;
@@ -156,6 +155,7 @@ export type AccessCounts = ReturnType<typeof createAccessCounts>;
 
 export function createAccessCounts() {
   const services = new Map<string, ServiceCounters>();
+  const lastFailures = new Map<string, LastFailures>();
   const byTask = new Map<string, CountersByTask>();
   const grpcServices = new Set<string>();
   let judged: readonly string[] = [];
@@ -163,7 +163,6 @@ export function createAccessCounts() {
     const existing = services.get(service);
     if (existing !== undefined) return existing;
     const fresh = {
-      lastFailures: new Map(),
       outcomes: { failures: 0, successes: 0 },
       statuses: new Map(),
       errors: new Map(),
@@ -177,7 +176,7 @@ export function createAccessCounts() {
       for (const [, service = '', task = '', status = '', end = '', ...rest] of lines.matchAll(RECORD)) {
         const [connectMs, responseMs, grpcStatus] = rest;
         if (grpcStatus !== undefined) grpcServices.add(service);
-        const { statuses, errors, responseSeconds, lastFailures, outcomes } = countersOf(
+        const { statuses, errors, responseSeconds, outcomes } = countersOf(
           service === NO_SERVICE ? '' : service,
         );
         if (status !== ABSENT) increase(statuses, `${status.charAt(0)}xx`);
@@ -197,16 +196,21 @@ export function createAccessCounts() {
           error,
           waitedMs,
         };
-        rememberAnswer(lastFailures, record);
+        rememberAnswer(
+          lastFailures.getOrInsertComputed(service, () => new Map()),
+          record,
+        );
         if (isForTask(record) && error !== 'client')
           outcomes[isFailure(record) ? 'failures' : 'successes'] += 1;
         if (task === LOGIN_ANSWER && record.status >= 500) outcomes.failures += 1;
         if (tasks !== undefined) countTask(tasks, record);
       }
     },
+    /** Sets the counts to zero, and keeps the last answers. */
+    reset: () => services.clear(),
     /** These are always kept, because an update may stop the old tasks before the leader asks about them. */
     lastAnswers: (service: string): readonly LastAnswers[] =>
-      [...(services.get(service)?.lastFailures ?? [])].map(([task, failures]) => ({
+      [...(lastFailures.get(service) ?? [])].map(([task, failures]) => ({
         taskId: idInTaskName(task),
         requests: failures.length,
         errors: failures.filter(Boolean).length,

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Node, Task, TaskState } from '../../../../lib/domain/objects.ts';
 import { BLANK_INGRESS } from '../../../../lib/ingress/ingress.ts';
+import { createLoadRecorder } from '../../../../manager/dispatcher/core/load-recorder.ts';
 import { decideUpdate } from '../../../../manager/orchestrator/rollout/update.ts';
 import { replaceSpec } from '../../../../manager/rules/versions/service-revisions.ts';
 import { apply, modelStore, newId, webOf } from '../model-store.ts';
@@ -34,6 +35,7 @@ function silent(id: string, since: number): Node {
 function stateAt(
   seconds: number,
   { tasks = [running('n1', 0)], nodes = [node('n1'), node('n2')], leadingSince = -50 },
+  reports?: readonly (readonly [nodeId: string, seconds: number])[],
 ) {
   const store = modelStore([
     ...nodes,
@@ -41,7 +43,12 @@ function stateAt(
     ended(task('old', first, { slot: 1, nodeId: 'n1' }), 'SHUTDOWN', 0),
     ...tasks,
   ]);
-  const context = { nowMs: at(seconds), newId, leadingSinceMs: at(leadingSince) };
+  const recorder = createLoadRecorder();
+  const services = recorder.services(store.view, at(0)).map((serviceId) => ({ serviceId, tasks: [] }));
+  for (const [nodeId, sampledAt] of reports ?? [])
+    recorder.record(store.view, nodeId, { sampledAtMs: at(sampledAt), services }, at(sampledAt));
+  const loads = reports && { loads: recorder.windows };
+  const context = { nowMs: at(seconds), newId, leadingSinceMs: at(leadingSince), ...loads };
   apply(store, decideUpdate(store.view, context).changes);
   return webOf(store).updateStatus?.state;
 }
@@ -83,5 +90,35 @@ describe('an update whose monitor time', () => {
     assert.equal(stateAt(32, { tasks: [lost, next] }), 'updating');
     assert.equal(stateAt(33, { tasks: [lost, ended(next, 'FAILED', 33)] }), 'paused');
     assert.equal(stateAt(36, { tasks: [lost, next] }), 'completed');
+  });
+});
+
+describe('an update of a site', () => {
+  const from = (nodeId: string, ...times: number[]) => times.map((seconds) => [nodeId, seconds] as const);
+
+  it('ends when each node has reported its requests', () => {
+    assert.equal(stateAt(5, {}, [...from('n1', 4), ...from('n2', 4)]), 'completed');
+  });
+
+  it('waits for a node that has not', () => {
+    assert.equal(stateAt(5, {}, from('n1', 4)), 'updating');
+  });
+
+  it('waits for the first reports to a new leader, however late they are', () => {
+    assert.equal(stateAt(100, { leadingSince: 7 }, []), 'updating');
+  });
+
+  it('does not rely on the reports from before a stall of the leader', () => {
+    assert.equal(stateAt(20, {}, [...from('n1', 1), ...from('n2', 1)]), 'updating');
+  });
+
+  it('does not wait for a lost node, or for long for one that cannot report', () => {
+    assert.equal(stateAt(5, { nodes: [node('n1'), silent('n2', -1)] }, from('n1', 4)), 'completed');
+    assert.equal(stateAt(17, {}, from('n1', 1, 16)), 'completed');
+  });
+
+  it('fails at its deadline if no node reports', () => {
+    assert.equal(stateAt(700, {}, []), 'paused');
+    assert.equal(stateAt(700, {}, from('n1', 699)), 'updating');
   });
 });

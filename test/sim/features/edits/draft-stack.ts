@@ -22,6 +22,7 @@ const MAX_PAUSE_MS = 1_500;
 const ROLLOUT_MS = 12_000;
 const SITE = 'draft_site';
 const VISIT_PERIOD_MS = 500;
+const STARVED_MS = 12_000;
 
 function secretOf(name: string) {
   return { kind: 'secret', spec: { name, labels: LABELS }, data: Uint8Array.of(1) } as const;
@@ -111,7 +112,7 @@ export async function loseLeader(world: World): Promise<void> {
   start(world, machine);
 }
 
-/** Deploys a bad version over one with visitors, and may rotate its secret or lose the leader. The good one has to return. */
+/** Deploys a bad version over one with visitors, and may rotate its secret, starve the nodes or lose the leader. The good one has to return. */
 export async function breakWorkingSite(world: World): Promise<void> {
   const { chance, clock } = world.inputs;
   const siteWith = (flaw: Flaw) =>
@@ -141,6 +142,9 @@ export async function breakWorkingSite(world: World): Promise<void> {
         addLabels: {},
         removeLabels: [],
       });
+    }
+    if (chance.happens(0.5)) {
+      for (const { keeper } of members(world)) keeper.starvedUntilMs = world.schedule.nowMs() + STARVED_MS;
     }
     if (chance.happens(0.5)) await loseLeader(world);
     do {
