@@ -31,7 +31,6 @@ export interface SeedsTask {
 /** No function of a simulation is hot, so V8 spends more time on optimizing them than it gains. */
 export function optimizeLess(): void {
   setFlagsFromString('--no-turbo-inlining');
-  setFlagsFromString('--interrupt-budget=400000');
 }
 
 /** Simulates the seeds from `first` to `last` in this number of threads, or until `isEnough`. Needs the compiled code. */
