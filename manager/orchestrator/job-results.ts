@@ -1,4 +1,5 @@
 import {
+  type Deploy,
   type EndedSlot,
   isWanted,
   type RunResult,
@@ -127,11 +128,15 @@ function returnsToOlderVersions(view: StoreView, job: Service, { turn }: Service
     );
 }
 
-/** Returns the key of the version that each kept deploy has asked for. The calls of Docker's client count as one deploy. */
-function askedKeys(view: StoreView, service: Service): ReadonlyMap<string, string> {
+/** Returns the key of the version that each deploy has asked for. The calls of Docker's client count as one deploy. */
+function askedKeys(
+  view: StoreView,
+  service: Service,
+  deploys: readonly Deploy[],
+): ReadonlyMap<string, string> {
   const revisions = revisionsOf(view, service);
   const keys = new Map<string, string>();
-  for (const { id, runId = id, action, parts } of view.deploysBy.ofService(service.id)) {
+  for (const { id, runId = id, action, parts } of deploys) {
     const part = parts.find((one) => one.id === service.id);
     // A rollback may leave a service in a version that needs what it has taken back.
     if (action === 'rollback' && part?.change !== 'updated') continue;
@@ -152,13 +157,17 @@ function withdrawnRun(
   const key = history?.returned?.leftKey;
   const leftTasks = view.tasksOfService(id).filter((task) => task.specVersion === specVersion - 1);
   if (key === undefined || resultOf(spec, leftTasks).isComplete) return earlier;
-  const jobKeys = askedKeys(view, job);
+  // If only the content of a file was new, keys do not tell the withdrawn run from the restored one.
+  const deploys = view.deploysBy
+    .ofService(id)
+    .filter(({ action }) => key !== versionKey(spec.task) || action === 'rollback');
+  const jobKeys = askedKeys(view, job, deploys);
   const dependentKeys = dependents.flatMap((dependent) => {
     const tasks = view.tasksOfService(dependent.id);
     const current = dependent.spec.task;
     // These need no other run than the one to which the job returns.
     const unaffected = new Set<string>();
-    for (const [deployId, asked] of askedKeys(view, dependent))
+    for (const [deployId, asked] of askedKeys(view, dependent, view.deploysBy.ofService(dependent.id)))
       if (jobKeys.get(deployId) === versionKey(spec.task)) unaffected.add(asked);
     if (dependent.updateStatus?.state === 'rollback_started' || hasJustReturned(dependent))
       unaffected.add(versionKey(current));

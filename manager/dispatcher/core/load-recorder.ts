@@ -143,6 +143,7 @@ function recordService(
     known === undefined && countedForMs > nowMs - window.requestedAtMs + TRANSPORT_MS;
   const report = known ?? newReport(window, source, isFromEarlierLeader);
   window.nodes.set(nodeId, report);
+  window.missingSinceMs.delete(nodeId);
   window.lastAnswers.set(nodeId, load.lastAnswers?.items ?? []);
   // After a restart, a daemon counts from zero. The counts of a task also start at zero if the last report omitted it.
   const before = countedForMs < report.countedForMs ? new Map<string, RequestCounts>() : report.requests;
@@ -235,7 +236,6 @@ function takeSample(window: ServiceRecord, view: StoreView, serviceId: string, n
   for (const { id, status } of view.nodes.values()) {
     const report = window.nodes.get(id);
     if (report !== undefined && nowMs - report.receivedAtMs <= LATE_REPORT_MS) {
-      window.missingSinceMs.delete(id);
       if (report.requestsPerSecond === undefined) isComplete = false;
       requests += report.requestsPerSecond ?? 0;
       connections += report.open;

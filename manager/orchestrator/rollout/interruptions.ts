@@ -66,7 +66,7 @@ export function missingRequests(scope: ServicePass, doneAtMs: number): MissingRe
   const unheard = [...view.nodes.values()].filter((node) => {
     if (isSilent(node) || window?.silentNodes.includes(node.id)) return false;
     const report = window?.nodes?.get(node.id);
-    return report === undefined || nowMs - report.receivedAtMs > LATE_REPORT_MS;
+    return report === undefined || report.receivedAtMs < Math.min(doneAtMs, nowMs - LATE_REPORT_MS);
   });
   if (unheard.length === 0) return undefined;
   wakeAt(pass, nowMs + REPORT_POLL_MS);

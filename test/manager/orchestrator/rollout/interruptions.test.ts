@@ -110,6 +110,11 @@ describe('an update of a site', () => {
 
   it('does not rely on the reports from before a stall of the leader', () => {
     assert.equal(stateAt(20, {}, [...from('n1', 1), ...from('n2', 1)]), 'updating');
+    assert.equal(stateAt(21, {}, [...from('n1', 1), ...from('n2', 1.3), ...from('n1', 21)]), 'updating');
+  });
+
+  it('ends although its nodes report slowly, and never at the same time', () => {
+    assert.equal(stateAt(11, {}, [...from('n1', 1), ...from('n2', 6), ...from('n1', 11)]), 'completed');
   });
 
   it('does not wait for a lost node, or for long for one that cannot report', () => {

@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { updateServiceRule } from '../../../../manager/rules/services/service-rules.ts';
+import { withImage } from '../../orchestrator/rollout/shop.ts';
 import { OR_BACK, openApplication } from './application.ts';
 
 function fileOf(tag: string) {
@@ -109,4 +111,29 @@ describe('a service that the next deploy does not change, and that has never run
     await app.deploy(shopOf('unmigrated', '2'));
     assert.deepEqual(app.running(), ['api:1']);
   });
+});
+
+it('a version waits for a migration that was rolled back, also if only its config was new', async () => {
+  const app = openApplication();
+  const shopOf = (file: string, tag: string) => {
+    const { migrate, report } = fileOf('slow').services;
+    const deploy = { update_config: { monitor: '90s', failure_action: 'rollback' } };
+    const api = { image: `api:${tag}`, depends_on: report.depends_on };
+    return {
+      configs: { sql: { file } },
+      services: { migrate: { ...migrate, configs: ['sql'], deploy }, api },
+    };
+  };
+  await app.deployBriefly(shopOf('./one', '1'));
+  app.endTask('migrate', 'COMPLETE');
+  for (let round = 0; round < 6; round++) app.wait();
+  await app.deployBriefly(shopOf('./two', '2'));
+  app.endTask('migrate', 'FAILED');
+  app.wait();
+  const spec = withImage(app.service('api').spec, 'api:2');
+  app.ask((view, context) =>
+    updateServiceRule(view, context, { reference: spec.name, version: 0, rollback: false, spec }),
+  );
+  app.wait();
+  assert.deepEqual(app.running(), ['api:1']);
 });
