@@ -10,7 +10,7 @@ import { createPlacementCheck, mayRunOn } from '../placement/placement-check.ts'
 import { FINISHED_LABEL } from '../text/labels.ts';
 import { findOneNamed, isSameName } from '../text/same-name.ts';
 import { isJob, isPerNode, wantsNoTasks } from './service-mode.ts';
-import { hasJustReturned, hasVersionRun, isCleared, versionKey } from './version-history.ts';
+import { hasJustReturned, hasVersionRun, isCleared, tasksOfRun, versionKey } from './version-history.ts';
 
 /** Finds services by name, without regard to case. */
 export interface ServicesByName {
@@ -183,11 +183,16 @@ function isCompletedJobTask({ spec, specVersion }: Service, task: Task): boolean
 /**
  * Counts completed tasks: for a job, those of its current run; for other services, the slots whose last task succeeded.
  */
-function countCompletedSlots(view: ServicesAndTasks, { id, spec, specVersion }: Service): Count {
+function countCompletedSlots(view: ServicesAndTasks, service: Service): Count {
+  const { id, spec, specVersion } = service;
+  const keyOf = ({ slot, nodeId }: Task) => (slot > 0 ? String(slot) : nodeId);
+  const tasks = view.tasksOfService(id).filter(({ desiredState }) => desiredState !== 'REMOVE');
+  // A service that returns to the version of the last task in a slot does not run that again.
+  const kept = new Set(tasksOfRun(service, [...new Map(tasks.map((task) => [keyOf(task), task])).values()]));
   const slots = new Map<string, boolean>();
-  for (const task of view.tasksOfService(id)) {
-    if (task.specVersion !== specVersion || task.desiredState === 'REMOVE') continue;
-    const key = task.slot > 0 ? String(task.slot) : task.nodeId;
+  for (const task of tasks) {
+    if (task.specVersion !== specVersion && !kept.has(task)) continue;
+    const key = keyOf(task);
     const isComplete = task.status.state === 'COMPLETE';
     slots.set(key, isComplete || (isJob(spec.mode) && slots.get(key) === true));
   }

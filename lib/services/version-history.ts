@@ -104,7 +104,7 @@ export function resultOf({ mode }: ServiceSpec, tasks: readonly Task[]): RunResu
 }
 
 /** Returns the tasks of the current version. Only a job replaces all its tasks whenever its `specVersion` changes. */
-function tasksOfRun({ spec, specVersion }: Service, tasks: readonly Task[]): readonly Task[] {
+export function tasksOfRun({ spec, specVersion }: Service, tasks: readonly Task[]): readonly Task[] {
   const { placement } = spec.task;
   return tasks.filter(
     (task) =>

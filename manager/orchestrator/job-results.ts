@@ -157,6 +157,9 @@ function withdrawnRun(
   const key = history?.returned?.leftKey;
   const leftTasks = view.tasksOfService(id).filter((task) => task.specVersion === specVersion - 1);
   if (key === undefined || resultOf(spec, leftTasks).isComplete) return earlier;
+  const hasCompleted = history?.versions.some((known) => known.key === key && known.result?.isComplete);
+  // The service was only passing through an earlier version.
+  if (hasCompleted && leftTasks.length === 0 && key !== versionKey(spec.task)) return earlier;
   // If only the content of a file was new, keys do not tell the withdrawn run from the restored one.
   const deploys = view.deploysBy
     .ofService(id)

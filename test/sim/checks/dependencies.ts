@@ -76,14 +76,22 @@ export function createRunMemory(): RunMemory {
   };
 }
 
+/** Only a job runs again when it returns to the version of the last task in a slot. */
+export function isOfCurrentRun({ spec, specVersion }: Service, tasks: readonly Task[], task: Task): boolean {
+  if (task.specVersion === specVersion) return true;
+  if (isJob(spec.mode) || versionOf(task.spec) !== versionOf(spec.task)) return false;
+  if (task.spec.forceUpdate !== spec.task.forceUpdate) return false;
+  return task === tasks.findLast((other) => slotKeyOf(other) === slotKeyOf(task));
+}
+
 function isSatisfied(moment: Swarm, { service: name, condition }: Dependency): boolean {
   const service = [...moment.services.values()].find(({ spec }) => spec.name === name);
   if (service === undefined) return false;
   const tasks = moment.tasksOfService(service.id);
-  const isDone = ({ specVersion, status }: Task): boolean =>
+  const isDone = (task: Task): boolean =>
     (isJob(service.spec.mode) || condition === 'completed') &&
-    specVersion === service.specVersion &&
-    status.state === 'COMPLETE';
+    isOfCurrentRun(service, tasks, task) &&
+    task.status.state === 'COMPLETE';
   if (condition === 'completed') {
     const { mode } = service.spec;
     const slots = new Set(tasks.filter(isWanted).map(slotKeyOf));

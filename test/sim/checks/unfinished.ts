@@ -13,6 +13,7 @@ import { WORK } from '../cluster/versions.ts';
 import type { World } from '../cluster/world.ts';
 import { members } from '../cluster/world.ts';
 import { runningContainers } from '../node/machine.ts';
+import { isOfCurrentRun } from './dependencies.ts';
 import { unfinishedDeploy } from './deploy-check.ts';
 import { hasValidReason } from './waiting-reasons.ts';
 
@@ -110,9 +111,9 @@ function unfinishedService(view: StoreView, service: Service): string | undefine
     (isJob(mode) || service.spec.task.restart.condition !== 'any') &&
     wanted.length === 0 &&
     tasks.some(
-      ({ status, specVersion }) =>
-        (status.state === 'COMPLETE' || service.spec.task.restart.condition === 'none') &&
-        specVersion === service.specVersion,
+      (task) =>
+        (task.status.state === 'COMPLETE' || service.spec.task.restart.condition === 'none') &&
+        isOfCurrentRun(service, tasks, task),
     );
   const done = slots.filter(isDone).length;
   const others = slots.filter((slot) => !isDone(slot) && slot.wanted.length > 0);

@@ -3,6 +3,7 @@ import { describe, it } from 'node:test';
 import { updateServiceRule } from '../../../../manager/rules/services/service-rules.ts';
 import { withImage } from '../../orchestrator/rollout/shop.ts';
 import { OR_BACK, openApplication } from './application.ts';
+import { rollBackService } from './separate-calls.ts';
 
 function fileOf(tag: string) {
   return {
@@ -136,4 +137,24 @@ it('a version waits for a migration that was rolled back, also if only its confi
   );
   app.wait();
   assert.deepEqual(app.running(), ['api:1']);
+});
+
+it('a version starts after a migration that was rolled back twice while it ran', async () => {
+  const app = openApplication();
+  const shopOf = (tag: string) => {
+    const { migrate, report } = fileOf(tag).services;
+    return { services: { migrate, api: { image: `api:${tag}`, depends_on: report.depends_on } } };
+  };
+  await app.deploy(shopOf('1'));
+  for (const [name, image] of Object.entries({ migrate: 'db:slow', api: 'api:2' })) {
+    const spec = withImage(app.service(name).spec, image);
+    app.ask((view, context) =>
+      updateServiceRule(view, context, { reference: spec.name, version: 0, rollback: false, spec }),
+    );
+  }
+  rollBackService(app, 'migrate');
+  rollBackService(app, 'migrate');
+  app.endTask('migrate', 'COMPLETE');
+  app.wait();
+  assert.deepEqual(app.running(), ['api:2']);
 });
