@@ -7,6 +7,7 @@ import {
   type Task,
 } from '../domain/objects.ts';
 import { createPlacementCheck, mayRunOn } from '../placement/placement-check.ts';
+import { isSameData } from '../same-data.ts';
 import { FINISHED_LABEL } from '../text/labels.ts';
 import { findOneNamed, isSameName } from '../text/same-name.ts';
 import { isJob, isPerNode, wantsNoTasks } from './service-mode.ts';
@@ -187,8 +188,16 @@ function countCompletedSlots(view: ServicesAndTasks, service: Service): Count {
   const { id, spec, specVersion } = service;
   const keyOf = ({ slot, nodeId }: Task) => (slot > 0 ? String(slot) : nodeId);
   const tasks = view.tasksOfService(id).filter(({ desiredState }) => desiredState !== 'REMOVE');
+  const placement = createPlacementCheck();
+  const { constraints } = spec.task.placement;
+  const isInPlace = (task: Task): boolean => {
+    if (isSameData(task.spec.placement.constraints, constraints)) return true;
+    const node = view.nodes.get(task.nodeId);
+    return node !== undefined && placement(constraints, node) === undefined;
+  };
   // A service that returns to the version of the last task in a slot does not run that again.
-  const kept = new Set(tasksOfRun(service, [...new Map(tasks.map((task) => [keyOf(task), task])).values()]));
+  const lastTasks = [...new Map(tasks.map((task) => [keyOf(task), task])).values()];
+  const kept = new Set(tasksOfRun(service, lastTasks).filter(isInPlace));
   const slots = new Map<string, boolean>();
   for (const task of tasks) {
     if (task.specVersion !== specVersion && !kept.has(task)) continue;
@@ -198,7 +207,6 @@ function countCompletedSlots(view: ServicesAndTasks, service: Service): Count {
   }
   const done = [...slots.values()].filter(Boolean).length;
   if ('replicas' in spec.mode) return { done, wanted: spec.mode.replicas };
-  const placement = createPlacementCheck();
   const busy = new Set(
     view
       .tasksOfService(id)

@@ -1,12 +1,13 @@
 import {
-  type Deploy,
   type EndedSlot,
   isWanted,
   type RunResult,
   type Service,
+  type TaskSpec,
   type VersionHistory,
 } from '../../lib/domain/objects.ts';
 import { createPlacementCheck } from '../../lib/placement/placement-check.ts';
+import { isSameData } from '../../lib/same-data.ts';
 import { scheduleOf } from '../../lib/schedules/schedule.ts';
 import { awaitedRuns, awaitsRun } from '../../lib/services/dependencies.ts';
 import { isHeldBack } from '../../lib/services/deploy-commands.ts';
@@ -128,22 +129,18 @@ function returnsToOlderVersions(view: StoreView, job: Service, { turn }: Service
     );
 }
 
-/** Returns the key of the version that each deploy has asked for. The calls of Docker's client count as one deploy. */
-function askedKeys(
-  view: StoreView,
-  service: Service,
-  deploys: readonly Deploy[],
-): ReadonlyMap<string, string> {
+/** Returns the version that each kept deploy has asked for. The calls of Docker's client count as one deploy. */
+function askedVersions(view: StoreView, service: Service): ReadonlyMap<string, TaskSpec> {
   const revisions = revisionsOf(view, service);
-  const keys = new Map<string, string>();
-  for (const { id, runId = id, action, parts } of deploys) {
+  const versions = new Map<string, TaskSpec>();
+  for (const { id, runId = id, action, parts } of view.deploysBy.ofService(service.id)) {
     const part = parts.find((one) => one.id === service.id);
     // A rollback may leave a service in a version that needs what it has taken back.
     if (action === 'rollback' && part?.change !== 'updated') continue;
     const revision = revisions.find(({ number }) => number === part?.revision);
-    if (revision !== undefined) keys.set(runId, versionKey(unpackSpec(revision.packedSpec).task));
+    if (revision !== undefined) versions.set(runId, unpackSpec(revision.packedSpec).task);
   }
-  return keys;
+  return versions;
 }
 
 /** Returns the run that a rollback has left before it completed, with the versions that were waiting for it. */
@@ -157,21 +154,14 @@ function withdrawnRun(
   const key = history?.returned?.leftKey;
   const leftTasks = view.tasksOfService(id).filter((task) => task.specVersion === specVersion - 1);
   if (key === undefined || resultOf(spec, leftTasks).isComplete) return earlier;
-  const hasCompleted = history?.versions.some((known) => known.key === key && known.result?.isComplete);
-  // The service was only passing through an earlier version.
-  if (hasCompleted && leftTasks.length === 0 && key !== versionKey(spec.task)) return earlier;
-  // If only the content of a file was new, keys do not tell the withdrawn run from the restored one.
-  const deploys = view.deploysBy
-    .ofService(id)
-    .filter(({ action }) => key !== versionKey(spec.task) || action === 'rollback');
-  const jobKeys = askedKeys(view, job, deploys);
+  const ofJob = askedVersions(view, job);
   const dependentKeys = dependents.flatMap((dependent) => {
     const tasks = view.tasksOfService(dependent.id);
     const current = dependent.spec.task;
     // These need no other run than the one to which the job returns.
     const unaffected = new Set<string>();
-    for (const [deployId, asked] of askedKeys(view, dependent, view.deploysBy.ofService(dependent.id)))
-      if (jobKeys.get(deployId) === versionKey(spec.task)) unaffected.add(asked);
+    for (const [deployId, asked] of askedVersions(view, dependent))
+      if (isSameData(ofJob.get(deployId), spec.task)) unaffected.add(versionKey(asked));
     if (dependent.updateStatus?.state === 'rollback_started' || hasJustReturned(dependent))
       unaffected.add(versionKey(current));
     const older =

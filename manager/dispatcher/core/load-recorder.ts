@@ -226,8 +226,11 @@ function recordRates(report: NodeReport, sampledAtMs: number, { tasks }: Service
 }
 
 function takeSample(window: ServiceRecord, view: StoreView, serviceId: string, nowMs: number): void {
-  for (const id of window.lastAnswers.keys())
-    if (nowMs - (window.nodes.get(id)?.receivedAtMs ?? 0) > LATE_REPORT_MS) window.lastAnswers.delete(id);
+  for (const id of window.lastAnswers.keys()) {
+    const isAwaited = view.nodes.get(id)?.status.state === 'ready' && !window.silentNodes.includes(id);
+    const isLate = nowMs - (window.nodes.get(id)?.receivedAtMs ?? 0) > LATE_REPORT_MS;
+    if (isLate && !isAwaited) window.lastAnswers.delete(id);
+  }
   const silent: string[] = [];
   let requests = 0;
   let connections = 0;

@@ -35,7 +35,7 @@ function silent(id: string, since: number): Node {
 function stateAt(
   seconds: number,
   { tasks = [running('n1', 0)], nodes = [node('n1'), node('n2')], leadingSince = -50 },
-  reports?: readonly (readonly [nodeId: string, seconds: number])[],
+  reports?: readonly (readonly [nodeId: string, seconds: number, errors?: number])[],
 ) {
   const store = modelStore([
     ...nodes,
@@ -44,9 +44,15 @@ function stateAt(
     ...tasks,
   ]);
   const recorder = createLoadRecorder();
-  const services = recorder.services(store.view, at(0)).map((serviceId) => ({ serviceId, tasks: [] }));
-  for (const [nodeId, sampledAt] of reports ?? [])
+  const [serviceId = ''] = recorder.services(store.view, at(0));
+  for (const [nodeId, sampledAt, errors = 0] of reports ?? []) {
+    const items = [
+      { taskId: 'on-n1', requests: errors, errors },
+      { taskId: 'old', requests: 10, errors: 0 },
+    ];
+    const services = [{ serviceId, tasks: [], lastAnswers: { items } }];
     recorder.record(store.view, nodeId, { sampledAtMs: at(sampledAt), services }, at(sampledAt));
+  }
   const loads = reports && { loads: recorder.windows };
   const context = { nowMs: at(seconds), newId, leadingSinceMs: at(leadingSince), ...loads };
   apply(store, decideUpdate(store.view, context).changes);
@@ -115,6 +121,10 @@ describe('an update of a site', () => {
 
   it('ends although its nodes report slowly, and never at the same time', () => {
     assert.equal(stateAt(11, {}, [...from('n1', 1), ...from('n2', 6), ...from('n1', 11)]), 'completed');
+  });
+
+  it('remembers the failures at a node whose next report is late', () => {
+    assert.equal(stateAt(11, {}, [['n1', 6, 6], ...from('n2', 11)]), 'updating');
   });
 
   it('does not wait for a lost node, or for long for one that cannot report', () => {

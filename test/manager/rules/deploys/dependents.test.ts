@@ -3,7 +3,9 @@ import { describe, it } from 'node:test';
 import { updateServiceRule } from '../../../../manager/rules/services/service-rules.ts';
 import { withImage } from '../../orchestrator/rollout/shop.ts';
 import { OR_BACK, openApplication } from './application.ts';
-import { rollBackService } from './separate-calls.ts';
+import { deployInCalls, rollBackService } from './separate-calls.ts';
+
+type Application = ReturnType<typeof openApplication>;
 
 function fileOf(tag: string) {
   return {
@@ -114,10 +116,9 @@ describe('a service that the next deploy does not change, and that has never run
   });
 });
 
-it('a version waits for a migration that was rolled back, also if only its config was new', async () => {
-  const app = openApplication();
-  const shopOf = (file: string, tag: string) => {
-    const { migrate, report } = fileOf('slow').services;
+describe('a migration whose config is new', () => {
+  const shopOf = (image: string, file: string, tag: string) => {
+    const { migrate, report } = fileOf(image).services;
     const deploy = { update_config: { monitor: '90s', failure_action: 'rollback' } };
     const api = { image: `api:${tag}`, depends_on: report.depends_on };
     return {
@@ -125,18 +126,68 @@ it('a version waits for a migration that was rolled back, also if only its confi
       services: { migrate: { ...migrate, configs: ['sql'], deploy }, api },
     };
   };
-  await app.deployBriefly(shopOf('./one', '1'));
-  app.endTask('migrate', 'COMPLETE');
+  const waitLong = (app: Application) => {
+    for (let round = 0; round < 6; round++) app.wait();
+  };
+  const updateApi = (app: Application) => {
+    const spec = withImage(app.service('api').spec, 'api:2');
+    app.ask((view, context) =>
+      updateServiceRule(view, context, { reference: spec.name, version: 0, rollback: false, spec }),
+    );
+  };
+
+  it('holds up the version that came with it after its rollback', async () => {
+    const app = openApplication();
+    await app.deployBriefly(shopOf('slow', './one', '1'));
+    app.endTask('migrate', 'COMPLETE');
+    waitLong(app);
+    await app.deployBriefly(shopOf('slow', './two', '2'));
+    app.endTask('migrate', 'FAILED');
+    app.wait();
+    updateApi(app);
+    app.wait();
+    assert.deepEqual(app.running(), ['api:1']);
+  });
+
+  it('does so also if it has never begun', async () => {
+    const app = openApplication();
+    await app.deploy(shopOf('1', './one', '1'));
+    waitLong(app);
+    await app.deploy(shopOf('slow', './one', '1'));
+    waitLong(app);
+    await app.deploy(shopOf('1', './two', '1'));
+    updateApi(app);
+    rollBackService(app, 'migrate');
+    app.endTask('migrate', 'COMPLETE');
+    waitLong(app);
+    assert.deepEqual(app.running(), ['api:1']);
+  });
+
+  it('does not hold up the version before it', async () => {
+    const app = openApplication();
+    await app.deploy(shopOf('slow', './one', '1'));
+    await app.deployBriefly(shopOf('slow', './two', '1'));
+    app.endTask('migrate', 'COMPLETE');
+    app.endTask('migrate', 'FAILED');
+    waitLong(app);
+    assert.deepEqual(app.running(), ['api:1']);
+  });
+});
+
+it('a version waits for a migration that runs again on another node', async () => {
+  const app = openApplication();
+  const shopOf = (tag: string) => {
+    const { migrate, report } = fileOf('1').services;
+    const placement = { constraints: [`node.id==n${tag}`] };
+    const deploy = { replicas: 2, update_config: { delay: '300s' }, placement };
+    const api = { image: `api:${tag}`, depends_on: report.depends_on };
+    return { services: { migrate: { ...migrate, deploy }, api } };
+  };
+  await deployInCalls(app, shopOf('1'));
   for (let round = 0; round < 6; round++) app.wait();
-  await app.deployBriefly(shopOf('./two', '2'));
-  app.endTask('migrate', 'FAILED');
-  app.wait();
-  const spec = withImage(app.service('api').spec, 'api:2');
-  app.ask((view, context) =>
-    updateServiceRule(view, context, { reference: spec.name, version: 0, rollback: false, spec }),
-  );
-  app.wait();
-  assert.deepEqual(app.running(), ['api:1']);
+  await deployInCalls(app, shopOf('2'));
+  for (let round = 0; round < 20; round++) app.wait();
+  assert.deepEqual(app.starts.slice(-3), ['migrate db:1', 'migrate db:1', 'api:2']);
 });
 
 it('a version starts after a migration that was rolled back twice while it ran', async () => {
@@ -146,15 +197,10 @@ it('a version starts after a migration that was rolled back twice while it ran',
     return { services: { migrate, api: { image: `api:${tag}`, depends_on: report.depends_on } } };
   };
   await app.deploy(shopOf('1'));
-  for (const [name, image] of Object.entries({ migrate: 'db:slow', api: 'api:2' })) {
-    const spec = withImage(app.service(name).spec, image);
-    app.ask((view, context) =>
-      updateServiceRule(view, context, { reference: spec.name, version: 0, rollback: false, spec }),
-    );
-  }
+  await deployInCalls(app, shopOf('slow'));
   rollBackService(app, 'migrate');
   rollBackService(app, 'migrate');
   app.endTask('migrate', 'COMPLETE');
   app.wait();
-  assert.deepEqual(app.running(), ['api:2']);
+  assert.deepEqual(app.running(), ['api:slow']);
 });
