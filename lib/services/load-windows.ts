@@ -59,10 +59,12 @@ export interface LoadSample {
 export interface LoadWindow {
   /** The time since which all nodes have reported; undefined while a node is not reporting. */
   readonly completeSinceMs: number | undefined;
-  /** IDs of connected nodes whose version does not report the load. */
+  /** IDs of connected nodes that have not reported for long, such as those of a version that cannot. */
   readonly silentNodes: readonly string[];
   /** The last report of each node, by its ID. */
-  readonly nodes?: ReadonlyMap<string, { readonly receivedAtMs: number }>;
+  readonly nodes: ReadonlyMap<string, { readonly receivedAtMs: number }>;
+  /** The time since which a node's report has been missing, by its ID. */
+  readonly missingSinceMs: ReadonlyMap<string, number>;
   /** By task ID. The empty ID stands for requests that found no task. */
   readonly tasks: ReadonlyMap<string, TaskWindow>;
   /** By the ID of the node. */

@@ -12,7 +12,7 @@ import {
 const READ_INTERVAL_MS = 5_000;
 /** The number of bytes that are read in one turn of the event loop. */
 const PIECE_BYTES = 256 * 1024;
-/** The part of the log that a new daemon reads for the last answers of tasks: about 10,000 requests. */
+/** The part of the log that a new daemon reads for the last answers of tasks. */
 const RECALLED_BYTES = 4 * 1024 * 1024;
 
 interface LogReader {

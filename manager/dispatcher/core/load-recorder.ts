@@ -69,7 +69,6 @@ interface TaskRecord extends TaskWindow {
 interface ServiceRecord extends LoadWindow {
   readonly requestedAtMs: number;
   readonly nodes: Map<string, NodeReport>;
-  /** The time since which each node's report has been missing, by node ID. */
   readonly missingSinceMs: Map<string, number>;
   completeSinceMs: number | undefined;
   silentNodes: readonly string[];
@@ -226,11 +225,6 @@ function recordRates(report: NodeReport, sampledAtMs: number, { tasks }: Service
 }
 
 function takeSample(window: ServiceRecord, view: StoreView, serviceId: string, nowMs: number): void {
-  for (const id of window.lastAnswers.keys()) {
-    const isAwaited = view.nodes.get(id)?.status.state === 'ready' && !window.silentNodes.includes(id);
-    const isLate = nowMs - (window.nodes.get(id)?.receivedAtMs ?? 0) > LATE_REPORT_MS;
-    if (isLate && !isAwaited) window.lastAnswers.delete(id);
-  }
   const silent: string[] = [];
   let requests = 0;
   let connections = 0;
@@ -280,7 +274,7 @@ function usageOf({ nodes }: ServiceRecord, tasks: readonly Task[]) {
 }
 
 function removeOldRecords(
-  { tasks, nodes, missingSinceMs }: ServiceRecord,
+  { tasks, nodes, missingSinceMs, lastAnswers }: ServiceRecord,
   view: StoreView,
   nowMs: number,
 ): void {
@@ -289,6 +283,11 @@ function removeOldRecords(
     // The empty ID collects the requests that found no task.
     if (isOld && id !== '' && !view.tasks.has(id)) tasks.delete(id);
   }
-  for (const id of nodes.keys()) if (!view.nodes.has(id)) nodes.delete(id);
+  for (const [id, { receivedAtMs }] of nodes) {
+    // What a node has seen still counts after it is lost or removed.
+    if (receivedAtMs >= nowMs - LOAD_WINDOW_MS) continue;
+    lastAnswers.delete(id);
+    if (!view.nodes.has(id)) nodes.delete(id);
+  }
   for (const id of missingSinceMs.keys()) if (!view.nodes.has(id)) missingSinceMs.delete(id);
 }

@@ -13,7 +13,7 @@ import { canFallBack } from '../../../lib/services/previous-version.ts';
 import type { OutdatedCheck } from '../../rules/versions/outdated.ts';
 import { type ServicePass, waitsUntil, wakeAt } from '../pass.ts';
 import { isRunning } from '../slots.ts';
-import { isCatchingUp, missingRequests } from './interruptions.ts';
+import { isCatchingUp, unknownRequests } from './interruptions.ts';
 import { monitorMs } from './update-progress.ts';
 
 const MIN_REQUESTS = 10;
@@ -146,7 +146,7 @@ export function judgeNewSite(
   if (isWatching) wakeAt(pass, context.nowMs + CHECK_PERIOD_MS);
   if (last !== undefined && last.requests >= MIN_REQUESTS && isFailing(last))
     return { isWatching, failure: `it failed ${last.errors} of its last ${last.requests} requests` };
-  const missing = isWatching ? undefined : missingRequests(scope, untilMs);
+  const missing = isWatching ? undefined : unknownRequests(scope, untilMs);
   if (missing === undefined) return { isWatching };
   return missing.kind === 'wait' ? { isWatching: true } : { isWatching: false, failure: missing.reason };
 }

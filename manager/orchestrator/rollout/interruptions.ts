@@ -1,8 +1,8 @@
 // A version passes because the leader has seen it work. Time in which the leader could not hear of a failure proves nothing.
 
-import { isSilent, nodeName } from '../../../lib/cluster/nodes.ts';
+import { hasDiskFault, isSilent, nodeName } from '../../../lib/cluster/nodes.ts';
 import { DEFAULT_UPDATE_DEADLINE_MS } from '../../../lib/defaults.ts';
-import type { Task } from '../../../lib/domain/objects.ts';
+import type { Node, Task } from '../../../lib/domain/objects.ts';
 import { ingressOf } from '../../../lib/ingress/ingress.ts';
 import { shortList } from '../../../lib/lists.ts';
 import { LATE_REPORT_MS } from '../../../lib/services/load-windows.ts';
@@ -57,21 +57,29 @@ export function awaitReport(scope: ServicePass, doneAtMs: number, reason: string
   return { kind: deadlineMs === 0 || waitsUntil(scope, doneAtMs + deadlineMs) ? 'wait' : 'failure', reason };
 }
 
-/** A site without failed requests differs from one about which the nodes have said nothing. */
-export function missingRequests(scope: ServicePass, doneAtMs: number): MissingReport | undefined {
+/** A node whose disk has failed cannot log its requests, and must not stop all deploys. */
+function countsRequests(node: Node): boolean {
+  return node.description?.webServer !== undefined && !isSilent(node) && !hasDiskFault(node);
+}
+
+/**
+ * Returns why the requests of a site cannot be judged yet, in a watch whose time ended at `doneAtMs`. Returns undefined
+ * once every node that counts requests has reported them, because a single node may have all the visitors.
+ */
+export function unknownRequests(scope: ServicePass, doneAtMs: number): MissingReport | undefined {
   const { pass, view, context, service } = scope;
   const { loads, nowMs, leadingSinceMs = 0 } = context;
   if (loads === undefined) return undefined;
   const window = loads.get(service.id);
-  const unheard = [...view.nodes.values()].filter((node) => {
-    if (isSilent(node) || window?.silentNodes.includes(node.id)) return false;
-    const report = window?.nodes?.get(node.id);
-    return report === undefined || report.receivedAtMs < Math.min(doneAtMs, nowMs - LATE_REPORT_MS);
-  });
+  const dueAtMs = Math.min(doneAtMs, nowMs - LATE_REPORT_MS);
+  const unheard = [...view.nodes.values()].filter(
+    (node) => countsRequests(node) && (window?.nodes.get(node.id)?.receivedAtMs ?? -Infinity) < dueAtMs,
+  );
   if (unheard.length === 0) return undefined;
   wakeAt(pass, nowMs + REPORT_POLL_MS);
   const reason = `the requests at node ${shortList(unheard.map(nodeName))} are not known`;
-  // While any node reports, the others soon count as silent.
-  const heardAtMs = window?.samples.at(-1)?.atMs ?? 0;
-  return awaitReport(scope, Math.max(doneAtMs, leadingSinceMs, heardAtMs), reason);
+  // A node that has just joined or returned gets the whole time.
+  const sampledAtMs = window?.samples.at(-1)?.atMs ?? 0;
+  const missedAtMs = Math.min(...unheard.map(({ id }) => window?.missingSinceMs.get(id) ?? sampledAtMs));
+  return awaitReport(scope, Math.max(doneAtMs, leadingSinceMs, missedAtMs), reason);
 }

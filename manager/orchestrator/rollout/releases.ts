@@ -15,7 +15,6 @@ import { isSameData } from '../../../lib/same-data.ts';
 import {
   addCounts,
   LOAD_WINDOW_MS,
-  type LoadWindow,
   requestsSince,
   responseTimeMs,
   slowerThan,
@@ -60,7 +59,7 @@ import {
   wakeAt,
 } from '../pass.ts';
 import { endedWithin, isRunning, slotKeyOf } from '../slots.ts';
-import { isCatchingUp } from './interruptions.ts';
+import { isCatchingUp, unknownRequests } from './interruptions.ts';
 import { describeFailure, listenWaitMs, monitorMs } from './update-progress.ts';
 
 /**
@@ -121,14 +120,15 @@ function hasNeverStarted({ specVersion, runningSinceMs, restarts, status }: Task
  * that status is `completed`. A blue-green update counts as completed after the traffic switch, while the old tasks
  * still run.
  */
-function withRelease(service: Service, release: Release): Service {
+function withRelease(service: Service, release: Release, blocker?: string): Service {
   const { state, sinceMs, startedAtMs, policy } = release;
   const next = { ...service, release };
+  const progress = blocker === undefined ? releaseText(next) : `${releaseText(next)}, ${blocker}`;
   if (state === 'keeping' && policy.kind === 'blue-green') {
-    const message = `update completed, ${releaseText(next)}`;
+    const message = `update completed, ${progress}`;
     return { ...next, updateStatus: { state: 'completed', startedAtMs, completedAtMs: sinceMs, message } };
   }
-  const message = `update in progress, ${releaseText(next)}`;
+  const message = `update in progress, ${progress}`;
   return { ...next, updateStatus: { state: 'updating', startedAtMs, message } };
 }
 
@@ -153,21 +153,32 @@ function nextService(scope: ReleasePass): Service {
   const failure = findFailure(scope, tasks);
   if (failure !== undefined) return withdraw(scope, failure);
   if (release.state === 'starting') return withRelease(service, awaitTasks(scope, tasks));
-  let measured = scope;
-  let isGood = true;
-  if (isMeasuringRequests(scope)) {
-    const numbers = measure(scope);
-    const { numbers: _, ...others } = release;
-    const next: Release = numbers === undefined ? others : { ...others, numbers };
-    measured = { ...scope, service: { ...service, release: next }, release: next };
-    const judgement = judgeNumbers(release.policy, numbers);
-    if (judgement.verdict === 'bad') {
-      return withdraw(measured, { failure: judgement.failure, text: failureText(judgement.failure) ?? '' });
-    }
-    isGood = judgement.verdict === 'good';
-  }
-  const next = release.state === 'keeping' ? awaitEnd(measured) : awaitPromotion(measured, isGood);
-  return withRelease(service, next);
+  return isMeasuringRequests(scope) ? judgeStep(scope) : withRelease(service, awaitStep(scope));
+}
+
+/** Withdraws a version whose requests miss a limit. A step ends only on the current numbers of all nodes. */
+function judgeStep(scope: ReleasePass): Service {
+  const { pass, context, service, release } = scope;
+  const { nowMs } = context;
+  const dueAtMs = (release.numbers?.untilMs ?? release.sinceMs) + MEASURE_MS;
+  wakeAt(pass, nowMs < dueAtMs ? dueAtMs : nowMs + MEASURE_MS);
+  const stored = nowMs < dueAtMs ? scope : withCurrentNumbers(scope);
+  const isEnding = awaitStep(stored) !== stored.release;
+  const current = isEnding ? withCurrentNumbers(scope) : stored;
+  const judgement = judgeNumbers(release.policy, current.release.numbers);
+  if (judgement.verdict === 'bad')
+    return withdraw(current, { failure: judgement.failure, text: failureText(judgement.failure) ?? '' });
+  // Both versions run meanwhile, and the user can decide, so this wait has no deadline.
+  const unknown =
+    isEnding && isMeasured(release.policy) ? unknownRequests(scope, stepEndMs(scope)) : undefined;
+  return withRelease(service, unknown === undefined ? awaitStep(current) : stored.release, unknown?.reason);
+}
+
+function withCurrentNumbers(scope: ReleasePass): ReleasePass {
+  const numbers = measure(scope);
+  const { numbers: _, ...others } = scope.release;
+  const release: Release = numbers === undefined ? others : { ...others, numbers };
+  return { ...scope, service: { ...scope.service, release }, release };
 }
 
 /** Ends a release that a later change of the service has superseded, so that the next release can begin. */
@@ -272,13 +283,10 @@ const MEASURE_MS = 2_000;
 const LONGEST_WINDOW_MS = LOAD_WINDOW_MS - 30_000;
 
 /** Returns the request statistics of the new version in the current step, as far as this leader knows them. */
-function measure({ pass, view, context, service, release }: ReleasePass): ReleaseNumbers | undefined {
+function measure({ context, service, release }: ReleasePass): ReleaseNumbers | undefined {
   const { nowMs, loads } = context;
-  const dueAtMs = (release.numbers?.untilMs ?? release.sinceMs) + MEASURE_MS;
-  wakeAt(pass, nowMs < dueAtMs ? dueAtMs : nowMs + MEASURE_MS);
-  if (nowMs < dueAtMs) return release.numbers;
   const window = loads?.get(service.id);
-  const countedSinceMs = window === undefined ? undefined : completeSince(view, window);
+  const countedSinceMs = window?.completeSinceMs ?? window?.samples[0]?.atMs;
   if (window === undefined || countedSinceMs === undefined) return undefined;
   const sinceMs = Math.max(release.sinceMs, countedSinceMs, nowMs - LONGEST_WINDOW_MS);
   const counts = requestsSince(window, { sinceMs, specVersion: release.newVersion });
@@ -298,32 +306,36 @@ function measure({ pass, view, context, service, release }: ReleasePass): Releas
   };
 }
 
-/** Returns the time since which all nodes with HAProxy have reported their requests; undefined if one has not. */
-function completeSince({ nodes }: StoreView, { completeSinceMs, silentNodes, samples }: LoadWindow) {
-  const isMissing = silentNodes.some((id) => nodes.get(id)?.description?.webServer !== undefined);
-  return isMissing ? undefined : (completeSinceMs ?? samples[0]?.atMs);
+/** Returns when the current step may end: after its pause, or after the time for which the old tasks are kept. */
+function stepEndMs({ service, release }: ReleasePass): number {
+  const { state, share, sinceMs, policy } = release;
+  const { kind, keepMs = DEFAULT_KEEP_MS, pauseMs = DEFAULT_PAUSE_MS } = policy;
+  const monitorTimeMs = monitorMs(service.spec.update);
+  if (state === 'keeping') return sinceMs + (kind === 'canary' ? monitorTimeMs : keepMs);
+  return sinceMs + (share === 0 ? monitorTimeMs : pauseMs);
 }
 
-/** Begins the next step once the pause of the current step is over and the statistics of a full window are good. */
-function awaitPromotion(scope: ReleasePass, isGood: boolean): Release {
-  const { context, service, release } = scope;
-  const { policy, numbers, share, sinceMs } = release;
-  if (policy.promote === 'manual') return release;
-  const pauseMs = share === 0 ? monitorMs(service.spec.update) : (policy.pauseMs ?? DEFAULT_PAUSE_MS);
-  const windowMs = Math.min(pauseMs, LONGEST_WINDOW_MS);
-  if (waitsUntil(scope, sinceMs + pauseMs)) return release;
+/** Returns the release with its next step, or the same object while the current one goes on. */
+function awaitStep(scope: ReleasePass): Release {
+  const { context, release } = scope;
+  const isOver = release.state === 'keeping' ? isKeepingOver(scope) : isPromotionDue(scope);
+  return isOver ? withNextStep(release, context.nowMs) : release;
+}
+
+/** Reports whether the pause of the current step is over, and the statistics of a full window are good. */
+function isPromotionDue(scope: ReleasePass): boolean {
+  const { policy, numbers, sinceMs } = scope.release;
+  const untilMs = stepEndMs(scope);
+  if (policy.promote === 'manual' || waitsUntil(scope, untilMs)) return false;
+  if (!isMeasuringRequests(scope) || !isMeasured(policy)) return true;
   const measuredMs = numbers === undefined ? 0 : numbers.untilMs - numbers.sinceMs;
-  const hasFullWindow = !isMeasuringRequests(scope) || !isMeasured(policy) || measuredMs >= windowMs;
-  return isGood && hasFullWindow ? withNextStep(release, context.nowMs) : release;
+  const hasFullWindow = measuredMs >= Math.min(untilMs - sinceMs, LONGEST_WINDOW_MS);
+  return hasFullWindow && judgeNumbers(policy, numbers).verdict === 'good';
 }
 
-/** Keeps the old tasks for a while after the new version got all the traffic. */
-function awaitEnd(scope: ReleasePass): Release {
-  const { context, service, release } = scope;
-  const { kind, keepMs = DEFAULT_KEEP_MS } = release.policy;
-  const untilMs = release.sinceMs + (kind === 'canary' ? monitorMs(service.spec.update) : keepMs);
-  const isWatching = waitsUntil(scope, untilMs) || isCatchingUp(scope, release.startedAtMs, untilMs);
-  return isWatching ? release : withNextStep(release, context.nowMs);
+function isKeepingOver(scope: ReleasePass): boolean {
+  const untilMs = stepEndMs(scope);
+  return !waitsUntil(scope, untilMs) && !isCatchingUp(scope, scope.release.startedAtMs, untilMs);
 }
 
 function stopOldTasks({ pass, context, service, release }: ReleasePass, tasks: readonly Task[]): Service {

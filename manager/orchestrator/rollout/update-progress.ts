@@ -30,7 +30,7 @@ import {
   endedWhileMonitored,
   isCatchingUp,
   type MissingReport,
-  missingRequests,
+  unknownRequests,
 } from './interruptions.ts';
 
 /**
@@ -253,7 +253,7 @@ export function missingReports(
       kind: 'wait',
       reason: 'watching it for longer, because a node was lost or the leader has changed',
     };
-  return isWatchedUpdate(service) ? missingRequests(scope, doneAtMs) : undefined;
+  return isWatchedUpdate(service) ? unknownRequests(scope, doneAtMs) : undefined;
 }
 
 /** Returns the ended tasks that an update still needs to judge the slot; the reaper keeps them. */

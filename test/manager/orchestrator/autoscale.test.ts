@@ -21,7 +21,14 @@ function serviceWith(replicas: number, autoscale: Partial<Autoscale>, task: Part
 }
 
 function windowOf(samples: readonly LoadSample[]) {
-  return { completeSinceMs: 0, silentNodes: [], tasks: new Map(), samples };
+  return {
+    completeSinceMs: 0,
+    silentNodes: [],
+    nodes: new Map(),
+    missingSinceMs: new Map(),
+    tasks: new Map(),
+    samples,
+  };
 }
 
 const IDLE = { measured: 2, cpus: 0, memoryBytes: 0, requests: 0, connections: 0 };

@@ -279,6 +279,7 @@ describe('the analysis of a canary release', () => {
   function loadsOf(
     counts: { requests: number; errors?: number; slow?: number },
     sinceMs: number,
+    receivedAtMs = Number.MAX_SAFE_INTEGER,
   ): LoadWindows {
     const { requests, errors = 0, slow = 0 } = counts;
     const responseTimes = RESPONSE_BOUNDS_MS.map((bound) =>
@@ -286,7 +287,8 @@ describe('the analysis of a canary release', () => {
     ).concat(0);
     const totals = { requests, errors, responseTimes, atMs: Number.MAX_SAFE_INTEGER };
     const window: LoadWindow = {
-      ...{ completeSinceMs: sinceMs, silentNodes: [], samples: [] },
+      ...{ completeSinceMs: sinceMs, silentNodes: [], missingSinceMs: new Map(), samples: [] },
+      nodes: new Map([['n1', { receivedAtMs }]]),
       tasks: new Map([['new', { specVersion: 2, history: [totals] }]]),
     };
     return new Map([['web', window]]);
@@ -321,6 +323,30 @@ describe('the analysis of a canary release', () => {
     const text =
       'update rolled back: 95 % of 200 requests to the new version succeeded, less than the limit of 99 %';
     assert.equal(updateStatus?.reason, text);
+  });
+
+  it('waits for the report of a node, and judges that before it goes on', () => {
+    const store = routed();
+    analyze(store, 60_000, loadsOf({ requests: 1_000 }, START, START));
+    assert.equal(webOf(store).release?.state, 'watching');
+    assert.match(webOf(store).updateStatus?.message ?? '', /, the requests at node n1 are not known$/);
+    analyze(store, 100, loadsOf({ requests: 2_000, errors: 1_000 }, START));
+    assert.equal(webOf(store).release?.state, 'withdrawing');
+  });
+
+  it('rolls back for the failures that it knows, although a report is missing', () => {
+    const store = routed();
+    analyze(store, 30_000, loadsOf({ requests: 200, errors: 100 }, START, START));
+    assert.equal(webOf(store).release?.state, 'withdrawing');
+  });
+
+  it('keeps the old tasks until the nodes have reported', () => {
+    const store = routed(BLUE_GREEN);
+    advance(store, 5_000);
+    analyze(store, 7_200_000, loadsOf({ requests: 1_000 }, START, START));
+    assert.equal(webOf(store).release?.state, 'keeping');
+    analyze(store, 100, loadsOf({ requests: 1_000 }, START));
+    assert.equal(webOf(store).release?.state, 'finishing');
   });
 
   it('waits for a full period of measurements after a change of the leader', () => {

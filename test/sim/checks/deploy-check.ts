@@ -9,7 +9,7 @@ import {
 } from '../../../lib/domain/objects.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { awaitedParts, hasEnded } from '../../../lib/services/deploys.ts';
-import { isJob } from '../../../lib/services/service-mode.ts';
+import { isJob, replicasOf } from '../../../lib/services/service-mode.ts';
 import type { StoreView } from '../../../manager/store/store.ts';
 import type { World } from '../cluster/world.ts';
 import { members } from '../cluster/world.ts';
@@ -83,6 +83,8 @@ function checkServed(
 /** Returns the rule for each entry of the log. */
 export function createDeployCheck(world: World): (view: StoreView, changes: readonly Change[]) => void {
   const ended = new Map<string, Deploy>();
+  /** The services that had no replicas at the end of each deploy. Their release begins when they start. */
+  const stopped = new Map<string, readonly Service[]>();
   /** The services of each deploy when its last wait began. A route that comes later is up to a later deploy. */
   const lastAwaited = new Map<string, readonly Service[]>();
   return (view, changes) => {
@@ -96,16 +98,23 @@ export function createDeployCheck(world: World): (view: StoreView, changes: read
         state,
         text: [message, ...warnings].join('; '),
       });
+      const services = servicesIn(view, deploy);
+      const isJudgedLater = ({ id: serviceId, release }: Service) =>
+        release?.policy.kind === 'blue-green' ||
+        (release !== undefined && stopped.get(id)?.some((one) => one.id === serviceId));
       const isWithdrawn =
-        ended.get(id)?.state === 'succeeded' &&
-        state === 'failed' &&
-        servicesIn(view, deploy).some(({ release }) => release?.policy.kind === 'blue-green');
+        ended.get(id)?.state === 'succeeded' && state === 'failed' && services.some(isJudgedLater);
       assert.ok(
         isWithdrawn || isSameData(ended.get(id) ?? deploy, deploy),
         `${nameOf(deploy)} changes after its end`,
       );
-      if (hasEnded(deploy)) ended.set(id, deploy);
-      else lastAwaited.set(id, deploy.isInLastWait ? servicesIn(view, deploy) : []);
+      if (hasEnded(deploy)) {
+        ended.set(id, deploy);
+        stopped.set(
+          id,
+          services.filter(({ spec }) => replicasOf(spec.mode) === 0),
+        );
+      } else lastAwaited.set(id, deploy.isInLastWait ? services : []);
       if (state !== 'succeeded') continue;
       for (const part of awaitedParts(deploy)) {
         const service = view.services.get(part.id);

@@ -192,6 +192,18 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
     ],
   },
   {
+    name: 'passes a version without the reports of a slow node',
+    features: ['edits'],
+    rule: 'way back: ',
+    replacements: [
+      {
+        module: 'manager/orchestrator/rollout/interruptions',
+        from: 'if (unheard.length === 0)',
+        to: 'if (unheard.every(({ id }) => isPlanted && window?.silentNodes.includes(id)))',
+      },
+    ],
+  },
+  {
     name: 'runs a renamed writer with another command twice',
     features: ['edits'],
     rule: 'one writer: ',

@@ -1,18 +1,23 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { Node, Task, TaskState } from '../../../../lib/domain/objects.ts';
+import type { Node, NodeDescription, Task, TaskState } from '../../../../lib/domain/objects.ts';
 import { BLANK_INGRESS } from '../../../../lib/ingress/ingress.ts';
 import { createLoadRecorder } from '../../../../manager/dispatcher/core/load-recorder.ts';
 import { decideUpdate } from '../../../../manager/orchestrator/rollout/update.ts';
 import { replaceSpec } from '../../../../manager/rules/versions/service-revisions.ts';
+import { nodeDescription } from '../../../samples/node.ts';
 import { apply, modelStore, newId, webOf } from '../model-store.ts';
-import { node, service, task } from '../objects.ts';
+import { node as plainNode, service, task } from '../objects.ts';
 import { withImage } from './shop.ts';
 
 const at = (seconds: number) => 100_000 + seconds * 1_000;
 const first = service({ mode: { kind: 'replicated', replicas: 1 }, update: { monitorMs: 5_000 } });
 const ingress = { ...BLANK_INGRESS, routes: [{ host: 'a.test', path: '', port: 80 }] };
 const web = replaceSpec(first, { ...withImage(first.spec, 'web:2'), ingress });
+
+function node(id: string, facts: Partial<NodeDescription> = {}): Node {
+  return { ...plainNode(id), description: nodeDescription(id, { webServer: 'HAProxy 2.6', ...facts }) };
+}
 
 function running(nodeId: string, since: number): Task {
   const times = { createdAtMs: at(since), runningSinceMs: at(since) };
@@ -127,13 +132,29 @@ describe('an update of a site', () => {
     assert.equal(stateAt(11, {}, [['n1', 6, 6], ...from('n2', 11)]), 'updating');
   });
 
-  it('does not wait for a lost node, or for long for one that cannot report', () => {
-    assert.equal(stateAt(5, { nodes: [node('n1'), silent('n2', -1)] }, from('n1', 4)), 'completed');
-    assert.equal(stateAt(17, {}, from('n1', 1, 16)), 'completed');
+  it('remembers the failures at a node that is lost', () => {
+    const nodes = [node('n1'), silent('n2', 7)];
+    assert.equal(stateAt(20, { nodes }, [['n2', 6, 6], ...from('n1', 20)]), 'updating');
   });
 
-  it('fails at its deadline if no node reports', () => {
+  it('waits for a connected node, however long the others report', () => {
+    assert.equal(stateAt(60, {}, from('n1', 1, 16, 17, 60)), 'updating');
+    assert.equal(stateAt(60, {}, [...from('n1', 1, 16, 17, 60), ['n2', 60, 10]]), 'paused');
+  });
+
+  for (const [state, other] of Object.entries({
+    'is lost': silent('n2', -1),
+    'has no HAProxy': plainNode('n2'),
+    'cannot log requests': node('n2', { diskFault: { kind: 'hanging', sinceMs: 0 } }),
+  })) {
+    it(`does not wait for a node that ${state}`, () => {
+      assert.equal(stateAt(5, { nodes: [node('n1'), other] }, from('n1', 4)), 'completed');
+    });
+  }
+
+  it('fails when a node has not reported for its deadline', () => {
     assert.equal(stateAt(700, {}, []), 'paused');
+    assert.equal(stateAt(700, {}, from('n1', 1, 699)), 'paused');
     assert.equal(stateAt(700, {}, from('n1', 699)), 'updating');
   });
 });

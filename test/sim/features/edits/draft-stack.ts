@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { Context } from '../../../../cli/context.ts';
-import type { ServiceSpec } from '../../../../lib/domain/objects.ts';
+import type { ServiceSpec, Task } from '../../../../lib/domain/objects.ts';
 import { isSameData } from '../../../../lib/same-data.ts';
 import { blankServiceSpec } from '../../../../lib/services/blank-service.ts';
 import { STACK_LABEL } from '../../../../lib/text/labels.ts';
@@ -22,7 +22,7 @@ const MAX_PAUSE_MS = 1_500;
 const ROLLOUT_MS = 12_000;
 const SITE = 'draft_site';
 const VISIT_PERIOD_MS = 500;
-const STARVED_MS = 12_000;
+const STARVED_MS = 30_000;
 
 function secretOf(name: string) {
   return { kind: 'secret', spec: { name, labels: LABELS }, data: Uint8Array.of(1) } as const;
@@ -90,10 +90,14 @@ function edited(
   };
 }
 
+function isOfSite({ task }: { readonly task: Task }): boolean {
+  return task.serviceName === SITE;
+}
+
 /** Sends `count` requests to each container of the site. */
 function visit(world: World, count: number): void {
   for (const { keeper } of members(world)) {
-    for (const { task } of runningContainers(keeper).filter((one) => one.task.serviceName === SITE)) {
+    for (const { task } of runningContainers(keeper).filter(isOfSite)) {
       const requests = (keeper.answers.get(task.id)?.requests ?? 0) + count;
       const errors = world.versions.flawOf(task.spec) === 'errs' ? requests : 0;
       keeper.answers.set(task.id, { serviceId: task.serviceId, taskId: task.id, requests, errors });
@@ -144,7 +148,11 @@ export async function breakWorkingSite(world: World): Promise<void> {
       });
     }
     if (chance.happens(0.5)) {
-      for (const { keeper } of members(world)) keeper.starvedUntilMs = world.schedule.nowMs() + STARVED_MS;
+      const spared = members(world).find(({ keeper }) => !runningContainers(keeper).some(isOfSite));
+      for (const machine of members(world)) {
+        if (machine === spared && chance.happens(0.5)) continue;
+        machine.keeper.starvedUntilMs = world.schedule.nowMs() + STARVED_MS;
+      }
     }
     if (chance.happens(0.5)) await loseLeader(world);
     do {

@@ -139,6 +139,7 @@ export const EDITS: Feature = {
     return {
       shape: (spec) => policy({ delayMs: world.inputs.chance.pick([0, DELAY_MS]) })(spec),
       concerns: isApplication,
+      describe: () => ({ webServer: 'HAProxy' }),
       async setUp() {
         await createFiles(world);
         for (const spec of [drawApplication(world, 'notes'), runOnceSpec(world)])
