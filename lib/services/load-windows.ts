@@ -61,8 +61,8 @@ export interface LoadWindow {
   readonly completeSinceMs: number | undefined;
   /** IDs of connected nodes that have not reported for long, such as those of a version that cannot. */
   readonly silentNodes: readonly string[];
-  /** The last report of each node, by its ID. */
-  readonly nodes: ReadonlyMap<string, { readonly receivedAtMs: number }>;
+  /** By the ID of each node: when its last report came, and since when its requests are counted. */
+  readonly nodes: ReadonlyMap<string, { readonly receivedAtMs: number; readonly sinceMs: number }>;
   /** The time since which a node's report has been missing, by its ID. */
   readonly missingSinceMs: ReadonlyMap<string, number>;
   /** By task ID. The empty ID stands for requests that found no task. */

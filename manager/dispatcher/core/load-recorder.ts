@@ -143,7 +143,8 @@ function recordService(
   const report = known ?? newReport(window, source, isFromEarlierLeader);
   window.nodes.set(nodeId, report);
   window.missingSinceMs.delete(nodeId);
-  window.lastAnswers.set(nodeId, load.lastAnswers?.items ?? []);
+  const answers = answersOf(load);
+  if (answers !== undefined) window.lastAnswers.set(nodeId, answers);
   // After a restart, a daemon counts from zero. The counts of a task also start at zero if the last report omitted it.
   const before = countedForMs < report.countedForMs ? new Map<string, RequestCounts>() : report.requests;
   report.requests = new Map();
@@ -161,6 +162,14 @@ function recordService(
     addRequests(window, view.tasks.get(taskId), taskId, { ...added, atMs: nowMs });
   }
   recordRates(report, sampledAtMs, load);
+}
+
+/** Nodes up to 0.4.0 report only their counts. Returns undefined if the node does not route the service. */
+function answersOf({ lastAnswers, countedForMs, tasks }: ServiceLoad): readonly LastAnswers[] | undefined {
+  if (lastAnswers !== undefined || countedForMs === undefined) return lastAnswers?.items;
+  return tasks.flatMap(({ taskId, requests: counts }) =>
+    counts === undefined || taskId === '' ? [] : { taskId, requests: counts.requests, errors: counts.errors },
+  );
 }
 
 function newReport(window: ServiceRecord, source: ReportSource, isFromEarlierLeader: boolean): NodeReport {

@@ -1,6 +1,7 @@
 // A rolling update has no limits of its own for requests, so it only fails if nearly all of them do.
 
-import type { Service, Task } from '../../../lib/domain/objects.ts';
+import { isSilent } from '../../../lib/cluster/nodes.ts';
+import type { Node, Service, Task } from '../../../lib/domain/objects.ts';
 import { withoutConstraints } from '../../../lib/placement/placement.ts';
 import { isSameTaskButForContents, isSameTaskSpec } from '../../../lib/services/file-versions.ts';
 import {
@@ -59,7 +60,15 @@ function isExcused(
   if (service.hasFailedRequests === true) return false;
   const outdated = view.tasksOfService(service.id).filter(isOutdated);
   const proven = canFallBack(service) ? outdated.filter((task) => isOfPrevious(service, task)) : outdated;
-  return [outdated, proven].every((tasks) => areNoBetter(scope, window, tasks, sinceMs));
+  const current = withoutLostNodes(scope, window);
+  return [outdated, proven].every((tasks) => areNoBetter(scope, current, tasks, sinceMs));
+}
+
+/** A node often fails its requests just before it is lost, which says nothing about the old version. */
+function withoutLostNodes({ view }: ServicePass, window: LoadWindow): LoadWindow {
+  const isLost = (node: Node | undefined) => node === undefined || isSilent(node);
+  const kept = [...(window.lastAnswers ?? [])].filter(([id]) => !isLost(view.nodes.get(id)));
+  return { ...window, lastAnswers: new Map(kept) };
 }
 
 /** The previous version gets the secrets and configs that are rotated during an update, unless these are the update. */

@@ -11,7 +11,7 @@ import { type ServicePass, waitsUntil, wakeAt } from '../pass.ts';
 import { endedWithin } from '../slots.ts';
 
 /** The time in which nodes report what has happened meanwhile, and visitors find another node. */
-const CATCH_UP_MS = 10_000;
+export const CATCH_UP_MS = 10_000;
 /** Nodes that keep coming and going hold a version up for no longer than this. */
 const MAX_DELAY_MS = 60_000;
 const REPORT_POLL_MS = 250;

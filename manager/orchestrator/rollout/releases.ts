@@ -59,7 +59,7 @@ import {
   wakeAt,
 } from '../pass.ts';
 import { endedWithin, isRunning, slotKeyOf } from '../slots.ts';
-import { isCatchingUp, unknownRequests } from './interruptions.ts';
+import { CATCH_UP_MS, isCatchingUp, unknownRequests } from './interruptions.ts';
 import { describeFailure, listenWaitMs, monitorMs } from './update-progress.ts';
 
 /**
@@ -286,8 +286,8 @@ const LONGEST_WINDOW_MS = LOAD_WINDOW_MS - 30_000;
 function measure({ context, service, release }: ReleasePass): ReleaseNumbers | undefined {
   const { nowMs, loads } = context;
   const window = loads?.get(service.id);
-  const countedSinceMs = window?.completeSinceMs ?? window?.samples[0]?.atMs;
-  if (window === undefined || countedSinceMs === undefined) return undefined;
+  if (window === undefined || window.nodes.size === 0) return undefined;
+  const countedSinceMs = Math.max(...window.nodes.values().map((report) => report.sinceMs));
   const sinceMs = Math.max(release.sinceMs, countedSinceMs, nowMs - LONGEST_WINDOW_MS);
   const counts = requestsSince(window, { sinceMs, specVersion: release.newVersion });
   const old = addCounts(requestsSince(window, { sinceMs }), counts, -1);
@@ -333,9 +333,12 @@ function isPromotionDue(scope: ReleasePass): boolean {
   return hasFullWindow && judgeNumbers(policy, numbers).verdict === 'good';
 }
 
+/** A new leader counts the requests at a node only from its first report on, and needs some of them too. */
 function isKeepingOver(scope: ReleasePass): boolean {
+  const { sinceMs, startedAtMs, numbers } = scope.release;
   const untilMs = stepEndMs(scope);
-  return !waitsUntil(scope, untilMs) && !isCatchingUp(scope, scope.release.startedAtMs, untilMs);
+  const countedUntilMs = (numbers?.sinceMs ?? sinceMs) + Math.min(untilMs - sinceMs, CATCH_UP_MS);
+  return !waitsUntil(scope, Math.max(untilMs, countedUntilMs)) && !isCatchingUp(scope, startedAtMs, untilMs);
 }
 
 function stopOldTasks({ pass, context, service, release }: ReleasePass, tasks: readonly Task[]): Service {

@@ -287,8 +287,9 @@ describe('the analysis of a canary release', () => {
     ).concat(0);
     const totals = { requests, errors, responseTimes, atMs: Number.MAX_SAFE_INTEGER };
     const window: LoadWindow = {
-      ...{ completeSinceMs: sinceMs, silentNodes: [], missingSinceMs: new Map(), samples: [] },
-      nodes: new Map([['n1', { receivedAtMs }]]),
+      ...{ completeSinceMs: undefined, silentNodes: [], missingSinceMs: new Map() },
+      samples: [{ atMs: START, ready: 0, measured: 0, cpus: 0, memoryBytes: 0 }],
+      nodes: new Map([['n1', { receivedAtMs, sinceMs }]]),
       tasks: new Map([['new', { specVersion: 2, history: [totals] }]]),
     };
     return new Map([['web', window]]);
@@ -346,6 +347,16 @@ describe('the analysis of a canary release', () => {
     analyze(store, 7_200_000, loadsOf({ requests: 1_000 }, START, START));
     assert.equal(webOf(store).release?.state, 'keeping');
     analyze(store, 100, loadsOf({ requests: 1_000 }, START));
+    assert.equal(webOf(store).release?.state, 'finishing');
+  });
+
+  it('keeps the old tasks for a while after the first report to a new leader', () => {
+    const store = routed(BLUE_GREEN);
+    advance(store, 5_000);
+    const loads = loadsOf({ requests: 0 }, store.nowMs + 7_200_000);
+    analyze(store, 7_200_000, loads);
+    assert.equal(webOf(store).release?.state, 'keeping');
+    analyze(store, 10_000, loads);
     assert.equal(webOf(store).release?.state, 'finishing');
   });
 

@@ -8,7 +8,7 @@ import type { Task } from '../../../lib/domain/objects.ts';
 import { notFound, SkepError } from '../../../lib/errors.ts';
 import { createListeners } from '../../../lib/listeners.ts';
 import { pause } from '../../../platform/system-clock.ts';
-import type { ServiceLoad } from '../../../proto/messages.ts';
+import type { ServiceLoad, TaskRequests } from '../../../proto/messages.ts';
 import { checkRule } from '../cluster/inputs.ts';
 import type { World } from '../cluster/world.ts';
 import { writeRow } from '../drbd/kernel.ts';
@@ -37,13 +37,26 @@ function cpuTimeMs(startedAtMs: number, nowMs: number): number {
   return integral(nowMs) - integral(startedAtMs);
 }
 
-/** Returns the load of a service on the machine. Its tasks are busy at the same times. */
-export function loadOf({ keeper }: NodeMachine, serviceId: string, nowMs: number): ServiceLoad {
+/** Returns the requests of a task that has answered one in every 10 ms. */
+function requestsOf(runningMs: number): TaskRequests {
+  const requests = Math.max(0, Math.floor(runningMs / 10));
+  return { requests, errors: 0, open: 0, responseTimes: [requests] };
+}
+
+/** Returns the load of a service on the machine. Its tasks are busy at the same times, and have visitors in a release. */
+export function loadOf(
+  { view }: World,
+  { keeper }: NodeMachine,
+  serviceId: string,
+  nowMs: number,
+): ServiceLoad {
+  const hasVisitors = view?.services.get(serviceId)?.release !== undefined;
   const tasks = runningContainers(keeper)
     .filter(({ task }) => task.serviceId === serviceId)
     .map(({ state }) => ({
       taskId: state.id,
       usage: { cpuTimeMs: cpuTimeMs(state.startedAtMs, nowMs), memoryBytes: 0 },
+      ...(hasVisitors && { requests: requestsOf(nowMs - state.startedAtMs) }),
     }));
   const items = [...keeper.answers.values()].filter((one) => one.serviceId === serviceId);
   return { serviceId, tasks, ...(items.length > 0 && { lastAnswers: { items } }) };

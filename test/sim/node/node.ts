@@ -259,7 +259,7 @@ async function boot(world: World, machine: NodeMachine, process: SimProcess): Pr
     async readLoad(serviceIds) {
       const starvedForMs = machine.keeper.starvedUntilMs - world.schedule.nowMs();
       if (starvedForMs > 0) await pause(clock, starvedForMs);
-      return serviceIds.map((id) => loadOf(machine, id, clock.nowMs()));
+      return serviceIds.map((id) => loadOf(world, machine, id, clock.nowMs()));
     },
     onSession: (message) => addresses?.follow(message.addresses?.items ?? []),
     onServing: () => addresses?.noteServing(),

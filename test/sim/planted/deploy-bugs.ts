@@ -198,8 +198,8 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
     replacements: [
       {
         module: 'manager/orchestrator/rollout/interruptions',
-        from: 'if (unheard.length === 0)',
-        to: 'if (unheard.every(({ id }) => isPlanted && window?.silentNodes.includes(id)))',
+        from: 'countsRequests(node) &&',
+        to: 'countsRequests(node) && !(isPlanted && window?.silentNodes.includes(node.id)) &&',
       },
     ],
   },

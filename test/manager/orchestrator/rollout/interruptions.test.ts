@@ -5,6 +5,7 @@ import { BLANK_INGRESS } from '../../../../lib/ingress/ingress.ts';
 import { createLoadRecorder } from '../../../../manager/dispatcher/core/load-recorder.ts';
 import { decideUpdate } from '../../../../manager/orchestrator/rollout/update.ts';
 import { replaceSpec } from '../../../../manager/rules/versions/service-revisions.ts';
+import type { ServiceLoad } from '../../../../proto/messages.ts';
 import { nodeDescription } from '../../../samples/node.ts';
 import { apply, modelStore, newId, webOf } from '../model-store.ts';
 import { node as plainNode, service, task } from '../objects.ts';
@@ -37,10 +38,20 @@ function silent(id: string, since: number): Node {
   return { ...node(id), status: { state: 'disconnected', message: '', address: '', downSinceMs: at(since) } };
 }
 
+type Load = Omit<ServiceLoad, 'serviceId'>;
+
+function failed(errors: number, oldErrors = 0): Load {
+  const items = [
+    { taskId: 'on-n1', requests: errors, errors },
+    { taskId: 'old', requests: 10, errors: oldErrors },
+  ];
+  return { tasks: [], lastAnswers: { items } };
+}
+
 function stateAt(
   seconds: number,
   { tasks = [running('n1', 0)], nodes = [node('n1'), node('n2')], leadingSince = -50 },
-  reports?: readonly (readonly [nodeId: string, seconds: number, errors?: number])[],
+  reports?: readonly (readonly [nodeId: string, seconds: number, load?: Load])[],
 ) {
   const store = modelStore([
     ...nodes,
@@ -50,12 +61,8 @@ function stateAt(
   ]);
   const recorder = createLoadRecorder();
   const [serviceId = ''] = recorder.services(store.view, at(0));
-  for (const [nodeId, sampledAt, errors = 0] of reports ?? []) {
-    const items = [
-      { taskId: 'on-n1', requests: errors, errors },
-      { taskId: 'old', requests: 10, errors: 0 },
-    ];
-    const services = [{ serviceId, tasks: [], lastAnswers: { items } }];
+  for (const [nodeId, sampledAt, load = failed(0)] of reports ?? []) {
+    const services = [{ serviceId, ...load }];
     recorder.record(store.view, nodeId, { sampledAtMs: at(sampledAt), services }, at(sampledAt));
   }
   const loads = reports && { loads: recorder.windows };
@@ -129,17 +136,51 @@ describe('an update of a site', () => {
   });
 
   it('remembers the failures at a node whose next report is late', () => {
-    assert.equal(stateAt(11, {}, [['n1', 6, 6], ...from('n2', 11)]), 'updating');
+    assert.equal(stateAt(11, {}, [['n1', 6, failed(6)], ...from('n2', 11)]), 'updating');
   });
 
   it('remembers the failures at a node that is lost', () => {
     const nodes = [node('n1'), silent('n2', 7)];
-    assert.equal(stateAt(20, { nodes }, [['n2', 6, 6], ...from('n1', 20)]), 'updating');
+    assert.equal(stateAt(20, { nodes }, [['n2', 6, failed(6)], ...from('n1', 20)]), 'updating');
+  });
+
+  it('is not excused by the failures of the old version at a lost node', () => {
+    const nodes = [node('n1'), silent('n2', -1)];
+    assert.equal(
+      stateAt(6, { nodes }, [
+        ['n2', -2, failed(0, 10)],
+        ['n1', 6, failed(10)],
+      ]),
+      'paused',
+    );
+  });
+
+  it('remembers the failures at a node whose next report has no counts', () => {
+    assert.equal(
+      stateAt(7, {}, [
+        ['n1', 6, failed(10)],
+        ['n1', 7, { tasks: [] }],
+        ['n2', 7],
+      ]),
+      'paused',
+    );
+  });
+
+  it('is judged by the counts of a node of 0.4.0', () => {
+    const requests = { requests: 10, errors: 10, open: 0, responseTimes: [] };
+    const load = { countedForMs: 6_000, tasks: [{ taskId: 'on-n1', requests }] };
+    assert.equal(
+      stateAt(6, {}, [
+        ['n1', 6],
+        ['n2', 6, load],
+      ]),
+      'paused',
+    );
   });
 
   it('waits for a connected node, however long the others report', () => {
     assert.equal(stateAt(60, {}, from('n1', 1, 16, 17, 60)), 'updating');
-    assert.equal(stateAt(60, {}, [...from('n1', 1, 16, 17, 60), ['n2', 60, 10]]), 'paused');
+    assert.equal(stateAt(60, {}, [...from('n1', 1, 16, 17, 60), ['n2', 60, failed(10)]]), 'paused');
   });
 
   for (const [state, other] of Object.entries({
