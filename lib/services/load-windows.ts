@@ -22,6 +22,9 @@ export interface RequestCounts {
 
 export type Answers = Pick<RequestCounts, 'requests' | 'errors'>;
 
+/** The number of requests for which a node keeps the {@link LastAnswers} of a task. */
+export const REMEMBERED_ANSWERS = 10;
+
 /** The last few requests that one node has sent to a task, also before the leader began to count. */
 export interface LastAnswers extends Answers {
   readonly taskId: string;

@@ -1,6 +1,7 @@
 import { isSilent } from '../../../lib/cluster/nodes.ts';
 import type { Task } from '../../../lib/domain/objects.ts';
 import {
+  type Answers,
   addCounts,
   LATE_REPORT_MS,
   type LastAnswers,
@@ -10,6 +11,7 @@ import {
   type LoadWindows,
   NO_REQUESTS,
   needsLoad,
+  REMEMBERED_ANSWERS,
   type RequestCounts,
   type RequestTotals,
   type TaskWindow,
@@ -143,8 +145,7 @@ function recordService(
   const report = known ?? newReport(window, source, isFromEarlierLeader);
   window.nodes.set(nodeId, report);
   window.missingSinceMs.delete(nodeId);
-  const answers = answersOf(load);
-  if (answers !== undefined) window.lastAnswers.set(nodeId, answers);
+  const estimated = new Map(window.lastAnswers.get(nodeId)?.map((answers) => [answers.taskId, answers]));
   // After a restart, a daemon counts from zero. The counts of a task also start at zero if the last report omitted it.
   const before = countedForMs < report.countedForMs ? new Map<string, RequestCounts>() : report.requests;
   report.requests = new Map();
@@ -157,19 +158,25 @@ function recordService(
     const counts = countsOf(requests);
     const added = addCounts(counts, before.get(taskId) ?? NO_REQUESTS, -1);
     report.requests.set(taskId, counts);
+    if (added.requests > 0)
+      estimated.set(taskId, { taskId, ...lastAnswersAfter(estimated.get(taskId), added) });
     if (isFromEarlierLeader || added.requests <= 0) continue;
     report.added += added.requests;
     addRequests(window, view.tasks.get(taskId), taskId, { ...added, atMs: nowMs });
   }
+  // Nodes up to 0.4.0 report only counts, and a node that does not route the service reports neither.
+  const answers =
+    load.lastAnswers?.items ?? [...estimated.values()].filter(({ taskId }) => view.tasks.has(taskId));
+  window.lastAnswers.set(nodeId, answers);
   recordRates(report, sampledAtMs, load);
 }
 
-/** Nodes up to 0.4.0 report only their counts. Returns undefined if the node does not route the service. */
-function answersOf({ lastAnswers, countedForMs, tasks }: ServiceLoad): readonly LastAnswers[] | undefined {
-  if (lastAnswers !== undefined || countedForMs === undefined) return lastAnswers?.items;
-  return tasks.flatMap(({ taskId, requests: counts }) =>
-    counts === undefined || taskId === '' ? [] : { taskId, requests: counts.requests, errors: counts.errors },
-  );
+/** Estimates the last answers of a task from the earlier ones, and from the requests since then. */
+function lastAnswersAfter(before: Answers | undefined, added: Answers): Answers {
+  const { requests = 0, errors = 0 } = before ?? {};
+  const kept = Math.min(requests, Math.max(0, REMEMBERED_ANSWERS - added.requests));
+  const keptErrors = kept === 0 ? 0 : Math.round((errors * kept) / requests);
+  return { requests: kept + added.requests, errors: keptErrors + added.errors };
 }
 
 function newReport(window: ServiceRecord, source: ReportSource, isFromEarlierLeader: boolean): NodeReport {

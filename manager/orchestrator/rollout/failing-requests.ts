@@ -30,6 +30,10 @@ function isFailing({ requests, errors }: Answers): boolean {
   return errors >= requests * FAILING_SHARE;
 }
 
+function isDead(last: Answers): boolean {
+  return last.requests >= MIN_REQUESTS && isFailing(last);
+}
+
 function isWorking({ requests, errors }: Answers): boolean {
   return errors <= requests * WORKING_SHARE;
 }
@@ -49,6 +53,20 @@ function lastAnswersOf(window: LoadWindow, tasks: readonly Task[]): Answers {
   return answersWhere(window, (id) => ids.has(id));
 }
 
+/**
+ * Returns the windows in each of which a version has to pass. Its failures at a lost node count, but nothing that such
+ * a node saw outweighs the answers at the others. The totals of tasks are not kept by node, so they are left out there.
+ */
+function windowsOf({ view, context, service }: ServicePass): readonly LoadWindow[] {
+  const window = context.loads?.get(service.id);
+  if (window === undefined) return [];
+  const isLost = (node: Node | undefined) => node === undefined || isSilent(node);
+  const all = [...(window.lastAnswers ?? [])];
+  const kept = all.filter(([id]) => !isLost(view.nodes.get(id)));
+  if (kept.length === all.length) return [window];
+  return [window, { ...window, lastAnswers: new Map(kept), tasks: new Map() }];
+}
+
 /** Reports whether the old version is no better. One that has never passed an update excuses nothing. */
 function isExcused(
   scope: ServicePass,
@@ -60,15 +78,7 @@ function isExcused(
   if (service.hasFailedRequests === true) return false;
   const outdated = view.tasksOfService(service.id).filter(isOutdated);
   const proven = canFallBack(service) ? outdated.filter((task) => isOfPrevious(service, task)) : outdated;
-  const current = withoutLostNodes(scope, window);
-  return [outdated, proven].every((tasks) => areNoBetter(scope, current, tasks, sinceMs));
-}
-
-/** A node often fails its requests just before it is lost, which says nothing about the old version. */
-function withoutLostNodes({ view }: ServicePass, window: LoadWindow): LoadWindow {
-  const isLost = (node: Node | undefined) => node === undefined || isSilent(node);
-  const kept = [...(window.lastAnswers ?? [])].filter(([id]) => !isLost(view.nodes.get(id)));
-  return { ...window, lastAnswers: new Map(kept) };
+  return [outdated, proven].every((tasks) => areNoBetter(scope, window, tasks, sinceMs));
 }
 
 /** The previous version gets the secrets and configs that are rotated during an update, unless these are the update. */
@@ -119,11 +129,13 @@ export function judgeRequests(scope: ServicePass, isOutdated: OutdatedCheck): st
   const window = loads.get(id);
   if (window === undefined || nowMs < sinceMs + warmUpMs) return undefined;
   const warm = started.filter(({ runningSinceMs = nowMs }) => nowMs >= runningSinceMs + warmUpMs);
-  const last = lastAnswersOf(window, warm);
-  const all = requestsSince(window, { sinceMs: 0, specVersion });
-  if (last.requests < MIN_REQUESTS || !isFailing(last) || !isFailing(all)) return undefined;
-  if (isExcused(scope, window, isOutdated, sinceMs)) return undefined;
-  return `the new version failed ${last.errors} of its last ${last.requests} requests`;
+  if (!isFailing(requestsSince(window, { sinceMs: 0, specVersion }))) return undefined;
+  for (const judged of windowsOf(scope)) {
+    const last = lastAnswersOf(judged, warm);
+    if (isDead(last) && !isExcused(scope, judged, isOutdated, sinceMs))
+      return `the new version failed ${last.errors} of its last ${last.requests} requests`;
+  }
+  return undefined;
 }
 
 function isInDoubt(last: Answers): boolean {
@@ -133,13 +145,12 @@ function isInDoubt(last: Answers): boolean {
 /** Reports whether an update whose monitor time ended at `doneAtMs` has to go on for {@link judgeRequests}. */
 export function needsMoreRequests(scope: ServicePass, isOutdated: OutdatedCheck, doneAtMs: number): boolean {
   const { pass, view, service } = scope;
-  const { loads, nowMs } = scope.context;
-  const window = isWatchedUpdate(service) ? loads?.get(service.id) : undefined;
-  if (window === undefined || nowMs >= doneAtMs + MAX_DOUBT_MS) return false;
+  const { nowMs } = scope.context;
+  if (!isWatchedUpdate(service) || nowMs >= doneAtMs + MAX_DOUBT_MS) return false;
   const started = view.tasksOfService(service.id).filter((task) => !isOutdated(task) && isRunning(task));
-  if (!isInDoubt(lastAnswersOf(window, started))) return false;
-  wakeAt(pass, nowMs + CHECK_PERIOD_MS);
-  return !isExcused(scope, window, isOutdated, doneAtMs);
+  const doubtful = windowsOf(scope).filter((window) => isInDoubt(lastAnswersOf(window, started)));
+  if (doubtful.length > 0) wakeAt(pass, nowMs + CHECK_PERIOD_MS);
+  return doubtful.some((window) => !isExcused(scope, window, isOutdated, doneAtMs));
 }
 
 /** Watches a site for its monitor time from `sinceMs` on, without an old version to compare it with. */
@@ -148,12 +159,13 @@ export function judgeNewSite(
   sinceMs: number,
 ): { readonly isWatching: boolean; readonly failure?: string } {
   const { pass, view, context, service } = scope;
-  const window = context.loads?.get(service.id);
-  const last = window && lastAnswersOf(window, view.tasksOfService(service.id).filter(isRunning));
-  const untilMs = sinceMs + service.spec.update.monitorMs + (last && isInDoubt(last) ? MAX_DOUBT_MS : 0);
+  const running = view.tasksOfService(service.id).filter(isRunning);
+  const answers = windowsOf(scope).map((window) => lastAnswersOf(window, running));
+  const untilMs = sinceMs + service.spec.update.monitorMs + (answers.some(isInDoubt) ? MAX_DOUBT_MS : 0);
   const isWatching = waitsUntil(scope, untilMs) || isCatchingUp(scope, service.createdAtMs, untilMs);
   if (isWatching) wakeAt(pass, context.nowMs + CHECK_PERIOD_MS);
-  if (last !== undefined && last.requests >= MIN_REQUESTS && isFailing(last))
+  const last = answers.find(isDead);
+  if (last !== undefined)
     return { isWatching, failure: `it failed ${last.errors} of its last ${last.requests} requests` };
   const missing = isWatching ? undefined : unknownRequests(scope, untilMs);
   if (missing === undefined) return { isWatching };

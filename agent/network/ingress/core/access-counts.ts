@@ -1,6 +1,7 @@
 import { idInTaskName } from '../../../../lib/identifiers.ts';
 import {
   type LastAnswers,
+  REMEMBERED_ANSWERS,
   RESPONSE_BOUNDS_MS,
   type RequestCounts,
 } from '../../../../lib/services/load-windows.ts';
@@ -84,7 +85,6 @@ function isFailure({ status, grpcStatus, error }: TaskRecord): boolean {
   return status >= 500 || isFailedCall || SERVER_ERRORS.has(error);
 }
 
-const REMEMBERED_ANSWERS = 10;
 /** For each service. */
 const REMEMBERED_TASKS = 100;
 

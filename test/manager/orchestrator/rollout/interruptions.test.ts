@@ -48,6 +48,13 @@ function failed(errors: number, oldErrors = 0): Load {
   return { tasks: [], lastAnswers: { items } };
 }
 
+function counted(taskId: string, requests: number, errors: number): Load {
+  return {
+    countedForMs: 1_000,
+    tasks: [{ taskId, requests: { requests, errors, open: 0, responseTimes: [] } }],
+  };
+}
+
 function stateAt(
   seconds: number,
   { tasks = [running('n1', 0)], nodes = [node('n1'), node('n2')], leadingSince = -50 },
@@ -144,14 +151,37 @@ describe('an update of a site', () => {
     assert.equal(stateAt(20, { nodes }, [['n2', 6, failed(6)], ...from('n1', 20)]), 'updating');
   });
 
+  const n2IsLost = { nodes: [node('n1'), silent('n2', -1)] };
+
   it('is not excused by the failures of the old version at a lost node', () => {
-    const nodes = [node('n1'), silent('n2', -1)];
+    const load = { ...failed(0, 10), tasks: counted('old', 10, 10).tasks };
     assert.equal(
-      stateAt(6, { nodes }, [
-        ['n2', -2, failed(0, 10)],
+      stateAt(6, n2IsLost, [
+        ['n2', 1, load],
         ['n1', 6, failed(10)],
       ]),
       'paused',
+    );
+  });
+
+  it('is not saved by its successes at a lost node', () => {
+    const load = { tasks: [], lastAnswers: { items: [{ taskId: 'on-n1', requests: 3, errors: 0 }] } };
+    assert.equal(
+      stateAt(6, n2IsLost, [
+        ['n2', 1, load],
+        ['n1', 6, failed(10)],
+      ]),
+      'paused',
+    );
+  });
+
+  it('does not fail by a lost node at which both versions failed', () => {
+    assert.equal(
+      stateAt(6, n2IsLost, [
+        ['n2', 1, failed(10, 10)],
+        ['n1', 6],
+      ]),
+      'completed',
     );
   });
 
@@ -166,16 +196,12 @@ describe('an update of a site', () => {
     );
   });
 
-  it('is judged by the counts of a node of 0.4.0', () => {
-    const requests = { requests: 10, errors: 10, open: 0, responseTimes: [] };
-    const load = { countedForMs: 6_000, tasks: [{ taskId: 'on-n1', requests }] };
-    assert.equal(
-      stateAt(6, {}, [
-        ['n1', 6],
-        ['n2', 6, load],
-      ]),
-      'paused',
-    );
+  it('is judged by the latest counts of a node of 0.4.0', () => {
+    const stateAfter = (...loads: Load[]) =>
+      stateAt(6, {}, [['n1', 6, { tasks: [] }], ...loads.map((load) => ['n2', 6, load] as const)]);
+    assert.equal(stateAfter(counted('on-n1', 10, 10)), 'paused');
+    assert.equal(stateAfter(counted('on-n1', 460, 460), counted('on-n1', 463, 460)), 'completed');
+    assert.equal(stateAfter(counted('old', 50, 50), counted('on-n1', 50, 50)), 'completed');
   });
 
   it('waits for a connected node, however long the others report', () => {
