@@ -29,6 +29,13 @@ interface PlacedTask {
   readonly sidecar?: string;
 }
 
+/** The slot number, or the node of a global service's task. */
+export type SlotKey = number | string;
+
+export function slotKeyOf({ slot, nodeId }: Pick<PlacedTask, 'slot' | 'nodeId'>): SlotKey {
+  return slot > 0 ? slot : nodeId;
+}
+
 /** Returns the name of a task's slot: `web.3`, or `web.3.SIDECAR`. Commands resolve it to the slot's newest task. */
 export function taskPlace({ serviceName, slot, nodeId, sidecar }: PlacedTask): string {
   const place = `${serviceName}.${slot > 0 ? slot : nodeId}`;

@@ -1,4 +1,5 @@
-import type { Node, TaskSpec } from '../domain/objects.ts';
+import type { Node, Task, TaskSpec } from '../domain/objects.ts';
+import { isSameData } from '../same-data.ts';
 import { type Constraint, nodeMatches, parseConstraint } from './placement.ts';
 
 /** Returns the first constraint that the node does not satisfy; undefined when it satisfies all. */
@@ -39,6 +40,17 @@ function tryParse(text: string): Constraint | undefined {
   } catch {
     return undefined;
   }
+}
+
+/** Reports whether a task can stay on its node when its service has these constraints. */
+export function isInPlace(
+  { spec }: Pick<Task, 'spec'>,
+  node: Node | undefined,
+  constraints: readonly string[],
+  violated: PlacementCheck,
+): boolean {
+  if (isSameData(spec.placement.constraints, constraints)) return true;
+  return node !== undefined && violated(constraints, node) === undefined;
 }
 
 /** Reports whether the settings of a node let these tasks stay on it, whatever its state. */

@@ -6,8 +6,8 @@ import {
   type ServiceSpec,
   type Task,
 } from '../domain/objects.ts';
-import { createPlacementCheck, mayRunOn } from '../placement/placement-check.ts';
-import { isSameData } from '../same-data.ts';
+import { type SlotKey, slotKeyOf } from '../identifiers.ts';
+import { createPlacementCheck, isInPlace, mayRunOn } from '../placement/placement-check.ts';
 import { FINISHED_LABEL } from '../text/labels.ts';
 import { findOneNamed, isSameName } from '../text/same-name.ts';
 import { isJob, isPerNode, wantsNoTasks } from './service-mode.ts';
@@ -186,35 +186,30 @@ function isCompletedJobTask({ spec, specVersion }: Service, task: Task): boolean
  */
 function countCompletedSlots(view: ServicesAndTasks, service: Service): Count {
   const { id, spec, specVersion } = service;
-  const keyOf = ({ slot, nodeId }: Task) => (slot > 0 ? String(slot) : nodeId);
   const tasks = view.tasksOfService(id).filter(({ desiredState }) => desiredState !== 'REMOVE');
   const placement = createPlacementCheck();
   const { constraints } = spec.task.placement;
-  const isInPlace = (task: Task): boolean => {
-    if (isSameData(task.spec.placement.constraints, constraints)) return true;
-    const node = view.nodes.get(task.nodeId);
-    return node !== undefined && placement(constraints, node) === undefined;
-  };
+  const stays = (task: Task) => isInPlace(task, view.nodes.get(task.nodeId), constraints, placement);
   // A service that returns to the version of the last task in a slot does not run that again.
-  const lastTasks = [...new Map(tasks.map((task) => [keyOf(task), task])).values()];
-  const kept = new Set(tasksOfRun(service, lastTasks).filter(isInPlace));
-  const slots = new Map<string, boolean>();
+  const lastTasks = [...new Map(tasks.map((task) => [slotKeyOf(task), task])).values()];
+  const kept = new Set(tasksOfRun(service, lastTasks).filter(stays));
+  const slots = new Map<SlotKey, boolean>();
   for (const task of tasks) {
     if (task.specVersion !== specVersion && !kept.has(task)) continue;
-    const key = keyOf(task);
+    const key = slotKeyOf(task);
     const isComplete = task.status.state === 'COMPLETE';
     slots.set(key, isComplete || (isJob(spec.mode) && slots.get(key) === true));
   }
   const done = [...slots.values()].filter(Boolean).length;
   if ('replicas' in spec.mode) return { done, wanted: spec.mode.replicas };
-  const busy = new Set(
+  const busy = new Set<SlotKey>(
     view
       .tasksOfService(id)
       .flatMap((task) => (isWanted(task) || task.status.state === 'RUNNING' ? task.nodeId : [])),
   );
   const open = [...slots].filter(
-    ([nodeId, isDone]) =>
-      !isDone && (busy.has(nodeId) || mayRunOn(spec.task, view.nodes.get(nodeId), placement)),
+    ([key, isDone]) =>
+      !isDone && (busy.has(key) || mayRunOn(spec.task, view.nodes.get(String(key)), placement)),
   );
   return { done, wanted: done + open.length };
 }

@@ -1,14 +1,8 @@
 import { hasReached, isTerminal, type Task } from '../domain/objects.ts';
+import { type SlotKey, slotKeyOf } from '../identifiers.ts';
 
 /** Returns the other tasks in a task's slot that have addresses and have not ended, oldest first. */
 export type SiblingsOf = (task: Task) => readonly Task[];
-
-/** The slot number, or the node of a global service's task. */
-type SlotKey = number | string;
-
-function slotOf({ slot, nodeId }: Task): SlotKey {
-  return slot > 0 ? slot : nodeId;
-}
 
 /** Reports whether a task waits for the others in its slot to stop. */
 export function waitsForPredecessor({ inPlace, desiredState }: Task): boolean {
@@ -61,7 +55,7 @@ export function createSiblingsOf(tasksOfService: (serviceId: string) => readonly
       slots = bySlot(tasksOfService(task.serviceId));
       services.set(task.serviceId, slots);
     }
-    const key = slotOf(task);
+    const key = slotKeyOf(task);
     const shared = slots.shared.get(key);
     if (shared !== undefined) return shared.filter(({ id }) => id !== task.id);
     const only = slots.first.get(key);
@@ -74,7 +68,7 @@ function bySlot(tasks: readonly Task[]): Slots {
   const shared = new Map<SlotKey, Task[]>();
   for (const task of tasks) {
     if (isTerminal(task.status.state) || !hasReached(task.status.state, 'PENDING')) continue;
-    const key = slotOf(task);
+    const key = slotKeyOf(task);
     const firstTask = first.get(key);
     if (firstTask === undefined) first.set(key, task);
     else if (shared.has(key)) shared.get(key)?.push(task);

@@ -1,4 +1,5 @@
 import { isWanted, type Service, type Task } from '../../lib/domain/objects.ts';
+import { type SlotKey, slotKeyOf } from '../../lib/identifiers.ts';
 import { createPlacementCheck, type PlacementCheck } from '../../lib/placement/placement-check.ts';
 import { activeJobVersions, openRuns } from '../../lib/schedules/runs.ts';
 import { jobOf, scheduleOf } from '../../lib/schedules/schedule.ts';
@@ -9,16 +10,7 @@ import { awaitsReturn, isOnWrongPlatform, mayKeepGlobalTask, needsGlobalTask } f
 import { createPass, existingServices, isFull, put, type ServicePass, toDecision, wakeAt } from './pass.ts';
 import { firstDesiredState, stopDeadlineMs, stoppingTasks } from './promotion.ts';
 import { freeNumbers } from './replicated.ts';
-import {
-  createTask,
-  groupSlots,
-  hasCompleted,
-  type Slot,
-  type SlotKey,
-  shutDown,
-  slotKeyOf,
-  slotPhase,
-} from './slots.ts';
+import { createTask, groupSlots, hasCompleted, type Slot, shutDown, slotPhase } from './slots.ts';
 import { slotsToRemove } from './surplus.ts';
 
 /** A run of a job. Tasks of earlier runs do not count. */

@@ -1,5 +1,6 @@
 import { isCutOff } from '../../lib/cluster/cut-off.ts';
 import type { Service, Task } from '../../lib/domain/objects.ts';
+import type { SlotKey } from '../../lib/identifiers.ts';
 import { createPlacementCheck, type PlacementCheck } from '../../lib/placement/placement-check.ts';
 import { jobOf } from '../../lib/schedules/schedule.ts';
 import { awaitsRun } from '../../lib/services/dependencies.ts';
@@ -22,7 +23,6 @@ import {
   markForRemoval,
   mustListen,
   type Slot,
-  type SlotKey,
   slotPhase,
   withListening,
 } from './slots.ts';

@@ -6,6 +6,7 @@ import {
   type Service,
   type Task,
 } from '../../lib/domain/objects.ts';
+import { slotKeyOf } from '../../lib/identifiers.ts';
 import { createPlacementCheck } from '../../lib/placement/placement-check.ts';
 import { jobOf, scheduleOf } from '../../lib/schedules/schedule.ts';
 import { awaitsRun } from '../../lib/services/dependencies.ts';
@@ -44,7 +45,6 @@ import {
   restartDelayMs,
   type Slot,
   shutDown,
-  slotKeyOf,
   type TaskVersion,
 } from './slots.ts';
 import { hasOtherPlace, isStuck } from './stuck-tasks.ts';

@@ -7,6 +7,7 @@ import {
   type ServiceRun,
   type Task,
 } from '../../lib/domain/objects.ts';
+import type { SlotKey } from '../../lib/identifiers.ts';
 import { createPlacementCheck, type PlacementCheck } from '../../lib/placement/placement-check.ts';
 import {
   openRuns,
@@ -35,7 +36,7 @@ import {
   waitsUntil,
   wakeAt,
 } from './pass.ts';
-import { createdAtMsOf, groupSlots, hasCompleted, type Slot, type SlotKey, slotPhase } from './slots.ts';
+import { createdAtMsOf, groupSlots, hasCompleted, type Slot, slotPhase } from './slots.ts';
 
 /** The interval for checking whether all managers run a version of Skep that can store runs. */
 const FORMAT_CHECK_MS = 60_000;

@@ -7,6 +7,7 @@ import {
   type Service,
   type Task,
 } from '../../lib/domain/objects.ts';
+import { type SlotKey, slotKeyOf } from '../../lib/identifiers.ts';
 import { isReleasing } from '../../lib/services/release.ts';
 import {
   endedByItself,
@@ -16,9 +17,6 @@ import {
 } from '../../lib/services/restart-rule.ts';
 import { labelsForTemplates } from '../../lib/services/task-template.ts';
 import type { DecisionContext } from '../store/store.ts';
-
-/** The slot number for a replicated service, or the node ID for a global service. */
-export type SlotKey = number | string;
 
 export interface Slot {
   readonly key: SlotKey;
@@ -52,10 +50,6 @@ export function shutDown(task: Task): Task {
 
 export function markForRemoval(task: Task): Task {
   return { ...task, desiredState: 'REMOVE' };
-}
-
-export function slotKeyOf(task: Task): SlotKey {
-  return task.slot > 0 ? task.slot : task.nodeId;
 }
 
 /** The tasks must be sorted oldest first, as in the store. */

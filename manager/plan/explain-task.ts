@@ -1,12 +1,11 @@
 import { nodeName } from '../../lib/cluster/nodes.ts';
 import { hasReached, isTerminal, isWanted, type Task } from '../../lib/domain/objects.ts';
-import { taskName } from '../../lib/identifiers.ts';
+import { slotKeyOf, taskName } from '../../lib/identifiers.ts';
 import { waitsForPredecessor } from '../../lib/services/sibling-tasks.ts';
 import { findOneNamed } from '../../lib/text/same-name.ts';
 import { formatDuration } from '../../lib/text/units.ts';
 import type { TaskExplanation } from '../../proto/messages.ts';
 import { stoppingTasks } from '../orchestrator/promotion.ts';
-import { slotKeyOf } from '../orchestrator/slots.ts';
 import { findTask } from '../rules/find.ts';
 import { awaitsAdmission } from '../rules/limits/limited-stacks.ts';
 import { explainPlacement, type PlacementExplanation } from '../scheduler/explanation.ts';

@@ -9,7 +9,7 @@ import {
   type Service,
   type Task,
 } from '../../../lib/domain/objects.ts';
-import { taskPlace } from '../../../lib/identifiers.ts';
+import { slotKeyOf, taskPlace } from '../../../lib/identifiers.ts';
 import { ingressOf } from '../../../lib/ingress/ingress.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import {
@@ -58,7 +58,7 @@ import {
   waitsUntil,
   wakeAt,
 } from '../pass.ts';
-import { endedWithin, isRunning, slotKeyOf } from '../slots.ts';
+import { endedWithin, isRunning } from '../slots.ts';
 import { CATCH_UP_MS, isCatchingUp, unknownRequests } from './interruptions.ts';
 import { describeFailure, listenWaitMs, monitorMs } from './update-progress.ts';
 

@@ -7,7 +7,7 @@ import {
   type UpdateState,
   type UpdateStatus,
 } from '../../../lib/domain/objects.ts';
-import { taskPlace } from '../../../lib/identifiers.ts';
+import { slotKeyOf, taskPlace } from '../../../lib/identifiers.ts';
 import { ingressOf } from '../../../lib/ingress/ingress.ts';
 import { createPlacementCheck, type PlacementCheck } from '../../../lib/placement/placement-check.ts';
 import { jobOf } from '../../../lib/schedules/schedule.ts';
@@ -46,7 +46,6 @@ import {
   isRunning,
   mustListen,
   type Slot,
-  slotKeyOf,
   slotPhase,
   withListening,
 } from '../slots.ts';

@@ -6,6 +6,7 @@ import {
   type Service,
   type Task,
 } from '../../../lib/domain/objects.ts';
+import { slotKeyOf } from '../../../lib/identifiers.ts';
 import { scheduleOf } from '../../../lib/schedules/schedule.ts';
 import { MAX_REMEMBERED_RESTARTS, mayRestart } from '../../../lib/services/restart-rule.ts';
 import { isPerNode } from '../../../lib/services/service-mode.ts';
@@ -17,10 +18,6 @@ import type { Outcome, RuleContext } from '../rule.ts';
  * Docker's clients and those of earlier releases learn only from a task of the current version that its slot has run,
  * and would wait for one for ever. So the result that a rollback keeps is shown as such tasks.
  */
-
-function keyOf({ slot, nodeId }: Pick<Task, 'slot' | 'nodeId'>): number | string {
-  return slot > 0 ? slot : nodeId;
-}
 
 function recordOf(context: DecisionContext, service: Service, { slot, nodeId, error }: EndedSlot): Task {
   const { nowMs } = context;
@@ -66,7 +63,7 @@ export function tasksForEndedSlots(
   const { mode } = service.spec;
   const exists = ({ slot, nodeId }: EndedSlot) =>
     isPerNode(mode) ? slot === 0 && view.nodes.has(nodeId) : slot > 0;
-  const slots = new Map(ended.filter(exists).map((item) => [keyOf(item), item]));
+  const slots = new Map(ended.filter(exists).map((item) => [slotKeyOf(item), item]));
   const replicas = 'replicas' in mode ? mode.replicas : undefined;
   const records = [...slots.values()]
     .slice(0, replicas)
@@ -74,17 +71,17 @@ export function tasksForEndedSlots(
     .filter((task) => !mayRestart(task));
   if (records.length === 0) return [];
   const tasks = view.tasksOfService(service.id);
-  const keys = new Set(records.map(keyOf));
+  const keys = new Set(records.map(slotKeyOf));
   const stopped = tasks.flatMap((task): readonly Task[] => {
-    if (keys.has(keyOf(task))) return isWanted(task) ? [{ ...task, desiredState: 'SHUTDOWN' }] : [];
+    if (keys.has(slotKeyOf(task))) return isWanted(task) ? [{ ...task, desiredState: 'SHUTDOWN' }] : [];
     // Scaling down might otherwise keep a slot that the later version has added, and run the earlier one there.
     const isSurplus = records.length === replicas;
     return isSurplus && task.desiredState !== 'REMOVE' ? [{ ...task, desiredState: 'REMOVE' }] : [];
   });
   const shown = new Set(
-    tasks.filter((task) => task.specVersion === service.specVersion && !mayRestart(task)).map(keyOf),
+    tasks.filter((task) => task.specVersion === service.specVersion && !mayRestart(task)).map(slotKeyOf),
   );
-  return [...stopped, ...records.filter((task) => !shown.has(keyOf(task)))];
+  return [...stopped, ...records.filter((task) => !shown.has(slotKeyOf(task)))];
 }
 
 /** Adds to a rollback the results that its client has sent, as clients do that undo a push by themselves. */

@@ -2,8 +2,7 @@ import { hasReached, type Service, type Task, type TaskSpec } from '../../../lib
 import { ingressOf } from '../../../lib/ingress/ingress.ts';
 import { canServePorts } from '../../../lib/network/ports.ts';
 import { withoutConstraints } from '../../../lib/placement/placement.ts';
-import type { PlacementCheck } from '../../../lib/placement/placement-check.ts';
-import { isSameData } from '../../../lib/same-data.ts';
+import { isInPlace, type PlacementCheck } from '../../../lib/placement/placement-check.ts';
 import { isSameTaskSpec } from '../../../lib/services/file-versions.ts';
 import type { StoreView } from '../../store/store.ts';
 
@@ -57,8 +56,6 @@ export function createOutdatedCheck(
     if (lacksPorts(service, task) || lacksWebAddress(view, service, task)) return true;
     if (task.spec === service.spec.task) return false;
     if (differsBeyondConstraints(service, task)) return true;
-    if (isSameData(task.spec.placement.constraints, constraints)) return false;
-    const node = view.nodes.get(task.nodeId);
-    return node === undefined || placement(constraints, node) !== undefined;
+    return !isInPlace(task, view.nodes.get(task.nodeId), constraints, placement);
   };
 }

@@ -5,9 +5,9 @@ import {
   type Task,
   type TaskSpec,
 } from '../../../lib/domain/objects.ts';
+import { slotKeyOf } from '../../../lib/identifiers.ts';
 import { isJob } from '../../../lib/services/service-mode.ts';
 import { knownVersion } from '../../../lib/services/version-history.ts';
-import { slotKeyOf } from '../../../manager/orchestrator/slots.ts';
 import type { StoreView } from '../../../manager/store/store.ts';
 import { versionOf } from '../cluster/versions.ts';
 

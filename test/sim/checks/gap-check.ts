@@ -8,6 +8,7 @@ import {
   type Service,
   type Task,
 } from '../../../lib/domain/objects.ts';
+import { slotKeyOf } from '../../../lib/identifiers.ts';
 import { createPlacementCheck } from '../../../lib/placement/placement-check.ts';
 import { activeJobVersions } from '../../../lib/schedules/runs.ts';
 import { jobOf } from '../../../lib/schedules/schedule.ts';
@@ -15,13 +16,7 @@ import { isCommandJob } from '../../../lib/services/deploy-commands.ts';
 import { getsTraffic } from '../../../lib/services/release.ts';
 import { createTrafficShares, isServing } from '../../../manager/dispatcher/core/traffic-shares.ts';
 import { brokenConstraint } from '../../../manager/orchestrator/leaving.ts';
-import {
-  groupSlots,
-  hasCompleted,
-  isRunning,
-  slotKeyOf,
-  slotPhase,
-} from '../../../manager/orchestrator/slots.ts';
+import { groupSlots, hasCompleted, isRunning, slotPhase } from '../../../manager/orchestrator/slots.ts';
 import { createOutdatedCheck } from '../../../manager/rules/versions/outdated.ts';
 import { oneNodeVolumes } from '../../../manager/rules/volumes/volume-places.ts';
 import { commonFormat } from '../../../manager/store/core/manager-formats.ts';

@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict';
 import { isWanted, type Service, type Task } from '../../../lib/domain/objects.ts';
+import { slotKeyOf } from '../../../lib/identifiers.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { isHeldBack } from '../../../lib/services/deploy-commands.ts';
 import { isJob } from '../../../lib/services/service-mode.ts';
 import { stoppingTasks } from '../../../manager/orchestrator/promotion.ts';
-import { groupSlots, slotKeyOf } from '../../../manager/orchestrator/slots.ts';
+import { groupSlots } from '../../../manager/orchestrator/slots.ts';
 import type { StoreView } from '../../../manager/store/store.ts';
 
 /** Checks a service after an entry that created tasks for it, and throws if a guarantee is broken. */
