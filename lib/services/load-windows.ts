@@ -41,6 +41,8 @@ export interface TaskWindow {
   readonly specVersion: number | undefined;
   /** Oldest first. Totals that did not change are left out. */
   readonly history: readonly RequestTotals[];
+  /** The totals by the ID of the node that had the requests. */
+  readonly byNode: ReadonlyMap<string, Answers>;
 }
 
 /** The load of a service at one moment, from the latest reports of all nodes. */

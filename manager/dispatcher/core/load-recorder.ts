@@ -66,6 +66,7 @@ interface TaskRecord extends TaskWindow {
   readonly specVersion: number | undefined;
   total: RequestCounts;
   readonly history: RequestTotals[];
+  readonly byNode: Map<string, RequestCounts>;
 }
 
 interface ServiceRecord extends LoadWindow {
@@ -162,7 +163,7 @@ function recordService(
       estimated.set(taskId, { taskId, ...lastAnswersAfter(estimated.get(taskId), added) });
     if (isFromEarlierLeader || added.requests <= 0) continue;
     report.added += added.requests;
-    addRequests(window, view.tasks.get(taskId), taskId, { ...added, atMs: nowMs });
+    addRequests(window, view.tasks.get(taskId), { taskId, nodeId }, { ...added, atMs: nowMs });
   }
   // Nodes up to 0.4.0 report only counts, and a node that does not route the service reports neither.
   const answers =
@@ -171,11 +172,11 @@ function recordService(
   recordRates(report, sampledAtMs, load);
 }
 
-/** Estimates the last answers of a task from the earlier ones, and from the requests since then. */
+/** Estimates the last answers of a task from the earlier ones, and from the requests since then. Errors may be a fraction. */
 function lastAnswersAfter(before: Answers | undefined, added: Answers): Answers {
   const { requests = 0, errors = 0 } = before ?? {};
   const kept = Math.min(requests, Math.max(0, REMEMBERED_ANSWERS - added.requests));
-  const keptErrors = kept === 0 ? 0 : Math.round((errors * kept) / requests);
+  const keptErrors = kept === 0 ? 0 : (errors * kept) / requests;
   return { requests: kept + added.requests, errors: keptErrors + added.errors };
 }
 
@@ -204,13 +205,19 @@ function countsOf({ requests, errors, responseTimes }: TaskRequests): RequestCou
 function addRequests(
   { tasks }: ServiceRecord,
   task: Task | undefined,
-  taskId: string,
+  { taskId, nodeId }: { readonly taskId: string; readonly nodeId: string },
   { atMs, ...added }: RequestTotals,
 ): void {
   const known = tasks.get(taskId);
-  const record = known ?? { specVersion: task?.specVersion, total: NO_REQUESTS, history: [] };
+  const record: TaskRecord = known ?? {
+    specVersion: task?.specVersion,
+    total: NO_REQUESTS,
+    history: [],
+    byNode: new Map(),
+  };
   tasks.set(taskId, record);
   record.total = addCounts(record.total, added);
+  record.byNode.set(nodeId, addCounts(record.byNode.get(nodeId) ?? NO_REQUESTS, added));
   // Keep one total per `HISTORY_MS`, plus the last one that is older than `LOAD_WINDOW_MS` as the baseline.
   const { history } = record;
   const [before, last] = history.slice(-2);

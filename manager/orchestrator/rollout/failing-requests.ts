@@ -34,18 +34,35 @@ function isDead(last: Answers): boolean {
   return last.requests >= MIN_REQUESTS && isFailing(last);
 }
 
+function failureText({ requests, errors }: Answers): string {
+  return `failed ${Math.round(errors)} of its last ${requests} requests`;
+}
+
 function isWorking({ requests, errors }: Answers): boolean {
   return errors <= requests * WORKING_SHARE;
 }
 
-function answersWhere({ lastAnswers }: LoadWindow, isCounted: (taskId: string) => boolean): Answers {
+function sumOf(answers: Iterable<Answers>): Answers {
   const sum = { requests: 0, errors: 0 };
-  for (const { taskId, requests, errors } of [...(lastAnswers?.values() ?? [])].flat()) {
-    if (!isCounted(taskId)) continue;
+  for (const { requests, errors } of answers) {
     sum.requests += requests;
     sum.errors += errors;
   }
   return sum;
+}
+
+function answersWhere({ lastAnswers }: LoadWindow, isCounted: (taskId: string) => boolean): Answers {
+  return sumOf([...(lastAnswers?.values() ?? [])].flat().filter(({ taskId }) => isCounted(taskId)));
+}
+
+function totalsOf(
+  { tasks }: LoadWindow,
+  specVersion: number,
+  isCounted: (nodeId: string) => boolean,
+): Answers {
+  const ofVersion = tasks.values().filter((task) => task.specVersion === specVersion);
+  const byNode = ofVersion.flatMap((task) => task.byNode).filter(([nodeId]) => isCounted(nodeId));
+  return sumOf(byNode.map(([, answers]) => answers));
 }
 
 function lastAnswersOf(window: LoadWindow, tasks: readonly Task[]): Answers {
@@ -55,16 +72,16 @@ function lastAnswersOf(window: LoadWindow, tasks: readonly Task[]): Answers {
 
 /**
  * Returns the windows in each of which a version has to pass. Its failures at a lost node count, but nothing that such
- * a node saw outweighs the answers at the others. The totals of tasks are not kept by node, so they are left out there.
+ * a node saw outweighs the answers at the others. The history of tasks is not kept by node, so it is left out there.
  */
 function windowsOf({ view, context, service }: ServicePass): readonly LoadWindow[] {
   const window = context.loads?.get(service.id);
   if (window === undefined) return [];
   const isLost = (node: Node | undefined) => node === undefined || isSilent(node);
-  const all = [...(window.lastAnswers ?? [])];
-  const kept = all.filter(([id]) => !isLost(view.nodes.get(id)));
-  if (kept.length === all.length) return [window];
-  return [window, { ...window, lastAnswers: new Map(kept), tasks: new Map() }];
+  const nodes = new Map([...window.nodes].filter(([id]) => !isLost(view.nodes.get(id))));
+  if (nodes.size === window.nodes.size) return [window];
+  const lastAnswers = new Map([...(window.lastAnswers ?? [])].filter(([id]) => nodes.has(id)));
+  return [window, { ...window, nodes, lastAnswers, tasks: new Map() }];
 }
 
 /** Reports whether the old version is no better. One that has never passed an update excuses nothing. */
@@ -129,11 +146,11 @@ export function judgeRequests(scope: ServicePass, isOutdated: OutdatedCheck): st
   const window = loads.get(id);
   if (window === undefined || nowMs < sinceMs + warmUpMs) return undefined;
   const warm = started.filter(({ runningSinceMs = nowMs }) => nowMs >= runningSinceMs + warmUpMs);
-  if (!isFailing(requestsSince(window, { sinceMs: 0, specVersion }))) return undefined;
   for (const judged of windowsOf(scope)) {
     const last = lastAnswersOf(judged, warm);
-    if (isDead(last) && !isExcused(scope, judged, isOutdated, sinceMs))
-      return `the new version failed ${last.errors} of its last ${last.requests} requests`;
+    const all = totalsOf(window, specVersion, (nodeId) => judged.nodes.has(nodeId));
+    if (isDead(last) && isFailing(all) && !isExcused(scope, judged, isOutdated, sinceMs))
+      return `the new version ${failureText(last)}`;
   }
   return undefined;
 }
@@ -165,8 +182,7 @@ export function judgeNewSite(
   const isWatching = waitsUntil(scope, untilMs) || isCatchingUp(scope, service.createdAtMs, untilMs);
   if (isWatching) wakeAt(pass, context.nowMs + CHECK_PERIOD_MS);
   const last = answers.find(isDead);
-  if (last !== undefined)
-    return { isWatching, failure: `it failed ${last.errors} of its last ${last.requests} requests` };
+  if (last !== undefined) return { isWatching, failure: `it ${failureText(last)}` };
   const missing = isWatching ? undefined : unknownRequests(scope, untilMs);
   if (missing === undefined) return { isWatching };
   return missing.kind === 'wait' ? { isWatching: true } : { isWatching: false, failure: missing.reason };

@@ -164,15 +164,14 @@ describe('an update of a site', () => {
     );
   });
 
-  it('is not saved by its successes at a lost node', () => {
-    const load = { tasks: [], lastAnswers: { items: [{ taskId: 'on-n1', requests: 3, errors: 0 }] } };
-    assert.equal(
+  it('is saved by its earlier successes, unless they were at a lost node', () => {
+    const atLost = ['n2', 1, counted('on-n1', 50, 0)] as const;
+    const stateWith = (requests: number) =>
       stateAt(6, n2IsLost, [
-        ['n2', 1, load],
-        ['n1', 6, failed(10)],
-      ]),
-      'paused',
-    );
+        atLost,
+        ['n1', 6, { ...failed(10), tasks: counted('on-n1', requests, 10).tasks }],
+      ]);
+    assert.deepEqual([stateWith(60), stateWith(10)], ['completed', 'paused']);
   });
 
   it('does not fail by a lost node at which both versions failed', () => {
@@ -202,6 +201,8 @@ describe('an update of a site', () => {
     assert.equal(stateAfter(counted('on-n1', 10, 10)), 'paused');
     assert.equal(stateAfter(counted('on-n1', 460, 460), counted('on-n1', 463, 460)), 'completed');
     assert.equal(stateAfter(counted('old', 50, 50), counted('on-n1', 50, 50)), 'completed');
+    const oneByOne = Array.from({ length: 60 }, (_, errors) => counted('on-n1', 3 + errors, errors));
+    assert.equal(stateAfter(...oneByOne), 'paused');
   });
 
   it('waits for a connected node, however long the others report', () => {
