@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import type { NamedRequests } from '../../agent/history/core/differences.ts';
 import type { FailureCounter } from '../../agent/history/core/symptoms.ts';
 import { type AccessLog, followAccessLog } from '../../agent/network/ingress/access-log.ts';
+import { spareLogPath } from '../../agent/network/ingress/haproxy-process.ts';
 import { type HealthPath, openHealthPath } from '../../agent/network/ingress/health-path.ts';
 import { createIngress, type Ingress } from '../../agent/network/ingress/ingress.ts';
 import { avoidingSilent, watchTasks } from '../../agent/network/ingress/task-watch.ts';
@@ -11,6 +12,7 @@ import { avoiding } from '../../agent/network/reach/core/avoidance.ts';
 import type { PeerWatch } from '../../agent/network/reach/peer-watch.ts';
 import type { IngressState } from '../../lib/domain/assignment.ts';
 import type { Unanswered, WebProblem } from '../../lib/domain/objects.ts';
+import { SkepError } from '../../lib/errors.ts';
 import { isUsableHaproxy } from '../../lib/host-check/check-host.ts';
 import { idInTaskName } from '../../lib/identifiers.ts';
 import { createListeners } from '../../lib/listeners.ts';
@@ -52,7 +54,7 @@ export interface NodeIngress {
   failures(): Promise<readonly FailureCounter[]>;
   /**
    * Returns the request counts of the services, by service ID and task. Counting starts with the first call. Services
-   * that this node does not route are left out.
+   * that this node does not route are left out. Rejects before the first `apply`, since HAProxy may already serve them.
    */
   load(serviceIds: readonly string[]): Promise<ReadonlyMap<string, IngressLoad>>;
   /** Calls the listener every second with the ID of each service whose web requests are waiting for a first task. */
@@ -146,7 +148,7 @@ export async function createNodeIngress(dependencies: NodeIngressOptions): Promi
   const [facts, firstVersion, accessLog] = await Promise.all([
     readFacts(options),
     currentVersion(),
-    followAccessLog(accessLogPath, clock),
+    followAccessLog(accessLogPath, spareLogPath(place), clock),
   ]);
   const neededServices = createListeners<[serviceId: string]>();
   const listeners = createListeners<[]>();
@@ -223,12 +225,10 @@ export async function createNodeIngress(dependencies: NodeIngressOptions): Promi
     },
     failures: () => failuresOf(accessLog, latest),
     totals: () => totalsOf(accessLog, latest),
-    load(serviceIds) {
-      if (
-        latest !== undefined &&
-        !isSameData(latest.judgedGrpcServices, judgedGrpcServicesOf(accessLog, latest))
-      )
-        apply(latest);
+    async load(serviceIds) {
+      if (latest === undefined)
+        throw new SkepError('UNAVAILABLE', 'this daemon does not know its routes yet');
+      if (!isSameData(latest.judgedGrpcServices, judgedGrpcServicesOf(accessLog, latest))) apply(latest);
       return loadOf({ accessLog, ingress, clock }, version === undefined ? undefined : latest, serviceIds);
     },
     async leave() {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
-import { execInHost } from '../../playground/playground.ts';
+import { execInHost, freezeHost, thawHost } from '../../playground/playground.ts';
 import { bringUp, eventually, pause, requireSkep, skep, skip, type TestCluster } from './test-cluster.ts';
 
 /** Listens on $PORT, and gives every request the status $STATUS. */
@@ -15,9 +15,9 @@ let cluster: TestCluster;
 
 const service = (...words: readonly string[]) => requireSkep(cluster, 'h1', 'service', ...words);
 
-async function statusesOf(name: string): Promise<readonly string[]> {
+async function statusesOf(name: string, host = 'h1'): Promise<readonly string[]> {
   const curl = ['curl', '-s', '--noproxy', '*', '-w', 'status=%{http_code}\n', '-H', `Host: ${name}.test`];
-  const { stdout } = await execInHost(cluster.name, 'h1', [...curl, 'http://127.0.0.1/?[1-10]'], {
+  const { stdout } = await execInHost(cluster.name, host, [...curl, 'http://127.0.0.1/?[1-10]'], {
     timeoutMs: 60_000,
   });
   return stdout.match(/(?<=status=)\d+/g) ?? ['no answer'];
@@ -37,12 +37,16 @@ async function createSite(name: string, ...flags: readonly string[]): Promise<vo
 }
 
 /** Returns the statuses that visitors get during the work. */
-async function statusesDuring(name: string, work: () => Promise<unknown>): Promise<readonly string[]> {
+async function statusesDuring(
+  name: string,
+  work: () => Promise<unknown>,
+  host = 'h1',
+): Promise<readonly string[]> {
   const statuses = new Set<string>();
   let isOver = false;
   const visit = async () => {
     while (!isOver) {
-      for (const status of await statusesOf(name)) statuses.add(status);
+      for (const status of await statusesOf(name, host)) statuses.add(status);
       await pause(100);
     }
   };
@@ -102,6 +106,45 @@ describe('the update of a site', { skip, concurrency: true }, () => {
         assert.match(error, /update paused: the new version failed/);
       }
     });
+  });
+});
+
+describe('the update of a site whose visitors arrive at a node with a disk that', { skip }, () => {
+  const shell = (script: string) =>
+    execInHost(cluster.name, 'h2', ['sh', '-c', `cd /var/lib/skep; ${script}`]);
+
+  async function judgesBothVersions(): Promise<void> {
+    const update = async () => {
+      const error = await failedUpdate('site', '--update-monitor=10s', '--env-add=STATUS=500');
+      assert.match(error, /rolled back: the new version failed 10 of its last 10 requests/);
+      await service('update', '--update-monitor=1s', '--force', 'site');
+    };
+    await statusesDuring('site', update, 'h2');
+  }
+
+  before(async () => {
+    const disks = { hasDisks: true, dataLimitBytes: 64 * 1024 ** 2 };
+    cluster = await bringUp('no-log', { managers: 1, workers: 1, ...disks });
+    await createSite('site', '--update-failure-action=rollback', '--constraint=node.hostname==h1');
+  });
+  after(() => cluster?.close());
+
+  it('is full is judged by their requests', async () => {
+    await shell('cat /dev/zero > filler');
+    // A large write leaves some blocks free, which the log then takes.
+    const logBytes = async () => (await shell('stat -c %s web/access.log')).stdout;
+    await eventually('the log has no room', async () => {
+      const bytes = await logBytes();
+      await shell('sync -f .; cat /dev/zero >> filler; while head -c 1024 /dev/zero >> filler; do :; done');
+      await statusesOf('site', 'h2');
+      return (await logBytes()) === bytes ? '' : 'it grows';
+    });
+    await judgesBothVersions().finally(() => shell('rm filler'));
+  });
+
+  it('hangs is judged by their requests', async () => {
+    await freezeHost(cluster.name, 'h2');
+    await judgesBothVersions().finally(() => thawHost(cluster.name, 'h2'));
   });
 });
 

@@ -5,7 +5,7 @@ CFLAGS ?= -O2
 FOLDER := $(dir $(abspath $(lastword $(MAKEFILE_LIST))))
 BUILD := $(FOLDER)../../../build
 KEEPER_FLAGS := -std=c11 -D_GNU_SOURCE -Wall -Wextra -Werror -Wmissing-prototypes -fno-strict-aliasing \
-	-fstack-protector-strong -iquote $(FOLDER)
+	-fstack-protector-strong -pthread -iquote $(FOLDER)
 SOURCES := $(filter-out $(FOLDER)sanitizer/%,$(wildcard $(FOLDER)*.c $(FOLDER)*/*.c))
 OBJECTS := $(patsubst $(FOLDER)%.c,$(BUILD)/keeper/%.o,$(SOURCES))
 
@@ -18,7 +18,7 @@ SANITIZED_OBJECTS := $(patsubst $(FOLDER)%.c,$(BUILD)/keeper-sanitized/%.o,$(SAN
 compile = mkdir -p $(@D) && \
 	$(CC) $(KEEPER_FLAGS) $(1) -MMD -MP -MT $@ -MF $@.$$$$.d -c -o $@.$$$$ $< && \
 	mv -f $@.$$$$.d $(@:.o=.d) && mv -f $@.$$$$ $@
-link = $(CC) $(1) -o $@.$$$$ $^ && mv -f $@.$$$$ $@
+link = $(CC) $(1) -pthread -o $@.$$$$ $^ && mv -f $@.$$$$ $@
 
 .PHONY: all sanitized clean
 all: $(BUILD)/skep-keeper

@@ -198,7 +198,7 @@ int main(int argc, char **argv, char **env) {
   if (argc == 2 && strcmp(argv[1], "--echo") == 0) return relay_echoes();
   if (argc == 2 + ADDRESS_ARGUMENTS && strcmp(argv[1], "--address") == 0) return guard_address(argv + 2);
   if (argc == 3 && strcmp(argv[1], "--can-resume") == 0) return can_resume(argv[2]);
-  if (argc == 5 && strcmp(argv[1], LOG_INPUT_OPTION) == 0) return run_log_input(argv[2], argv[3], argv[4]);
+  if (argc == 2 + LOG_INPUT_WORDS && strcmp(argv[1], LOG_INPUT_OPTION) == 0) return run_log_input(argv + 2);
   if (argc == 2 + REBIND_WORDS && strcmp(argv[1], REBIND_OPTION) == 0) return run_rebind(argv + 2);
   struct arguments arguments = {.state_folder = "", .saved_state = -1, .previous_program = -1};
   bool one_shot = argc == 2 && strcmp(argv[1], ONE_SHOT_OPTION) == 0;

@@ -1,12 +1,8 @@
 import { type FileHandle, open, stat } from 'node:fs/promises';
 import type { Clock } from '../../../lib/seams.ts';
 import { runPeriodically } from '../../../lib/time/timing.ts';
-import {
-  type AccessCounts,
-  createAccessCounts,
-  type RequestsByTask,
-  type ServiceRequests,
-} from './core/access-counts.ts';
+import { pathExists } from '../../../platform/files.ts';
+import { createAccessCounts, type RequestsByTask, type ServiceRequests } from './core/access-counts.ts';
 
 /** How often the log is read. Even a busy node takes much longer to fill a file, so no rotation is missed. */
 const READ_INTERVAL_MS = 5_000;
@@ -17,7 +13,7 @@ const RECALLED_BYTES = 4 * 1024 * 1024;
 
 interface LogReader {
   readonly path: string;
-  readonly counts: AccessCounts;
+  readonly onLines: (lines: string) => void;
   file: FileHandle | undefined;
   offset: number;
   /** The start of a line that is not complete yet. */
@@ -28,23 +24,30 @@ interface LogReader {
 export type AccessLog = Awaited<ReturnType<typeof followAccessLog>>;
 
 /** An earlier daemon has counted the requests so far, but an update that goes on is still judged by the last of them. */
-export async function followAccessLog(path: string, clock: Clock) {
-  const reader: LogReader = { path, counts: createAccessCounts(), file: undefined, offset: 0, partial: '' };
+export async function followAccessLog(path: string, sparePath: string, clock: Clock) {
+  const counts = createAccessCounts();
+  const unread = { file: undefined, offset: 0, partial: '' };
+  const reader: LogReader = { path, onLines: counts.add, ...unread };
+  const spare: LogReader = { path: sparePath, onLines: counts.addSpare, ...unread };
   reader.file = await open(path, 'r').catch(() => undefined);
   reader.offset = Math.max(0, ((await reader.file?.stat())?.size ?? 0) - RECALLED_BYTES);
-  let pendingRead: Promise<void> = Promise.resolve();
-  const catchUp = () => {
-    pendingRead = pendingRead.then(() => readNewRecords(reader)).catch(() => undefined);
-    return pendingRead;
-  };
-  await catchUp();
-  reader.counts.reset();
+  const readLog = inTurn(() => readNewRecords(reader));
+  const readSpare = inTurn(() => readSpareRecords(spare));
+  async function catchUp(): Promise<void> {
+    const reading = readLog();
+    await readSpare();
+    // On a disk that hangs, a read may wait for a write.
+    if (spare.file === undefined) await reading;
+  }
+  await readLog();
+  await readSpare();
+  counts.reset();
   const stop = runPeriodically(clock, READ_INTERVAL_MS, catchUp);
   return {
     /** Reads the new lines of the log, and resolves with all requests counted so far. */
     async requests(): Promise<readonly ServiceRequests[]> {
       await catchUp();
-      return reader.counts.read();
+      return counts.read();
     },
     /** Returns per-task requests by service name. Counts only `services`; the counters of all others are dropped. */
     async requestsByTask(
@@ -53,17 +56,42 @@ export async function followAccessLog(path: string, clock: Clock) {
     ): Promise<ReadonlyMap<string, RequestsByTask>> {
       // Catch up first, so that newly listed services do not count earlier requests.
       await catchUp();
-      reader.counts.countTasks(services, clock.nowMs());
-      return reader.counts.readTasks(isLive);
+      counts.countTasks(services, clock.nowMs());
+      return counts.readTasks(isLive);
     },
-    lastAnswers: reader.counts.lastAnswers,
-    judge: reader.counts.judge,
+    lastAnswers: counts.lastAnswers,
+    judge: counts.judge,
     async close() {
       stop();
-      await pendingRead;
-      await reader.file?.close();
+      await Promise.all([readLog(), readSpare()]);
+      await Promise.all([reader.file?.close(), spare.file?.close()]);
     },
   };
+}
+
+/** Returns a function that reads once the read before has ended. Calls that wait for the same read share the next one. */
+function inTurn(read: () => Promise<void>): () => Promise<void> {
+  let last = Promise.resolve();
+  let isNextWaiting = false;
+  return () => {
+    if (isNextWaiting) return last;
+    isNextWaiting = true;
+    last = last.then(() => {
+      isNextWaiting = false;
+      return read().catch(() => undefined);
+    });
+    return last;
+  };
+}
+
+/** The writer removes the spare file when the log works again. */
+async function readSpareRecords(spare: LogReader): Promise<void> {
+  await readNewRecords(spare);
+  if (spare.file === undefined || (await pathExists(spare.path))) return;
+  await readToEnd(spare);
+  const { file } = spare;
+  spare.file = undefined;
+  await file.close();
 }
 
 /** Reads the rest of the open file, and continues with the new one after a rotation. */
@@ -93,6 +121,6 @@ async function readToEnd(reader: LogReader): Promise<void> {
     const text = reader.partial + piece.toString('latin1', 0, bytesRead);
     const end = text.lastIndexOf('\n') + 1;
     reader.partial = text.slice(end);
-    reader.counts.add(text.slice(0, end));
+    reader.onLines(text.slice(0, end));
   }
 }

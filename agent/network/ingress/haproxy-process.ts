@@ -1,6 +1,6 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { type FileHandle, mkdir, open, readFile, rm, writeFile } from 'node:fs/promises';
+import { type FileHandle, open, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describeError, SkepError, tryOr } from '../../../lib/errors.ts';
@@ -35,8 +35,9 @@ export function masterSocketPath({ folder }: HaproxyPaths): string {
   return join(folder, MASTER_SOCKET);
 }
 
-function writerArgs({ accessLogPath }: HaproxyPaths): readonly string[] {
-  return ['--write-log', accessLogPath, String(LOG_FILE_BYTES), String(LOG_FILES)];
+/** Returns the file that has the latest records of the access log while its disk fails. */
+export function spareLogPath({ folder }: HaproxyPaths): string {
+  return join(folder, 'spare-access.log');
 }
 
 async function commandLineOf(pid: number): Promise<readonly string[]> {
@@ -123,12 +124,15 @@ export function clearErrors({ folder }: HaproxyPaths): Promise<void> {
 
 /** Starts the access log writer unless it is already running. The writer exits when HAProxy does. */
 export async function startLogWriter(place: HaproxyPaths): Promise<void> {
-  if ((await findProcesses(writerArgs(place))).length > 0) return;
-  await mkdir(join(place.accessLogPath, '..'), { recursive: true, mode: 0o750 });
+  const withoutSpare = ['--write-log', place.accessLogPath, String(LOG_FILE_BYTES), String(LOG_FILES)];
+  const args = [...withoutSpare, spareLogPath(place)];
+  if ((await findProcesses(args)).length > 0) return;
+  // The writer of 0.4.0 has no spare file. The pipe keeps the records meanwhile.
+  for (const pid of await findProcesses(withoutSpare)) signalProcess(pid, 'SIGTERM');
   const input = await open(join(place.folder, LOG_PIPE), 'r');
   const errors = await open(join(place.folder, `log-${ERROR_FILE}`), 'w', 0o600);
   try {
-    await startDetached(place.keeperBinaryPath, writerArgs(place), '/', [input.fd, 'ignore', errors.fd]);
+    await startDetached(place.keeperBinaryPath, args, '/', [input.fd, 'ignore', errors.fd]);
   } finally {
     await closeAll([input, errors]);
   }

@@ -1,6 +1,6 @@
 // A version passes because the leader has seen it work. Time in which the leader could not hear of a failure proves nothing.
 
-import { hasDiskFault, isSilent, nodeName } from '../../../lib/cluster/nodes.ts';
+import { isSilent, nodeName } from '../../../lib/cluster/nodes.ts';
 import { DEFAULT_UPDATE_DEADLINE_MS } from '../../../lib/defaults.ts';
 import type { Node, Task } from '../../../lib/domain/objects.ts';
 import { ingressOf } from '../../../lib/ingress/ingress.ts';
@@ -57,9 +57,8 @@ export function awaitReport(scope: ServicePass, doneAtMs: number, reason: string
   return { kind: deadlineMs === 0 || waitsUntil(scope, doneAtMs + deadlineMs) ? 'wait' : 'failure', reason };
 }
 
-/** A node whose disk has failed cannot log its requests, and must not stop all deploys. */
 function countsRequests(node: Node): boolean {
-  return node.description?.webServer !== undefined && !isSilent(node) && !hasDiskFault(node);
+  return node.description?.webServer !== undefined && !isSilent(node);
 }
 
 /**

@@ -151,7 +151,14 @@ function increase<Key>(counts: Map<Key, number>, key: Key): void {
   counts.set(key, (counts.get(key) ?? 0) + 1);
 }
 
-export type AccessCounts = ReturnType<typeof createAccessCounts>;
+function newCounters(): ServiceCounters {
+  return {
+    outcomes: { failures: 0, successes: 0 },
+    statuses: new Map(),
+    errors: new Map(),
+    responseSeconds: createHistogram(BOUNDS_SECONDS),
+  };
+}
 
 export function createAccessCounts() {
   const services = new Map<string, ServiceCounters>();
@@ -159,53 +166,45 @@ export function createAccessCounts() {
   const byTask = new Map<string, CountersByTask>();
   const grpcServices = new Set<string>();
   let judged: readonly string[] = [];
-  const countersOf = (service: string): ServiceCounters => {
-    const existing = services.get(service);
-    if (existing !== undefined) return existing;
-    const fresh = {
-      outcomes: { failures: 0, successes: 0 },
-      statuses: new Map(),
-      errors: new Map(),
-      responseSeconds: createHistogram(BOUNDS_SECONDS),
-    };
-    services.set(service, fresh);
-    return fresh;
-  };
+  function count(lines: string, totals: Map<string, ServiceCounters>): void {
+    for (const [, service = '', task = '', status = '', end = '', ...rest] of lines.matchAll(RECORD)) {
+      const [connectMs, responseMs, grpcStatus] = rest;
+      if (grpcStatus !== undefined) grpcServices.add(service);
+      const { statuses, errors, responseSeconds, outcomes } = totals.getOrInsertComputed(
+        service === NO_SERVICE ? '' : service,
+        newCounters,
+      );
+      if (status !== ABSENT) increase(statuses, `${status.charAt(0)}xx`);
+      const error = end === CUT_END ? CUT_ERRORS[status] : errorOf(end, task);
+      if (error !== undefined) increase(errors, error);
+      const waitedMs = Number(responseMs) < 0 ? undefined : Number(connectMs) + Number(responseMs);
+      if (waitedMs !== undefined) responseSeconds.observe(waitedMs / MS_PER_SECOND);
+      const tasks = byTask.get(service);
+      // Until HAProxy reads their status, calls say nothing in favour of a new version.
+      const isUnread =
+        grpcStatus === ABSENT && status === '200' && error === undefined && judged.includes(service);
+      if (isUnread) continue;
+      const record = {
+        task,
+        status: Number(status),
+        grpcStatus: Number(grpcStatus ?? ABSENT),
+        error,
+        waitedMs,
+      };
+      rememberAnswer(
+        lastFailures.getOrInsertComputed(service, () => new Map()),
+        record,
+      );
+      if (isForTask(record) && error !== 'client')
+        outcomes[isFailure(record) ? 'failures' : 'successes'] += 1;
+      if (task === LOGIN_ANSWER && record.status >= 500) outcomes.failures += 1;
+      if (tasks !== undefined) countTask(tasks, record);
+    }
+  }
   return {
-    add(lines: string) {
-      for (const [, service = '', task = '', status = '', end = '', ...rest] of lines.matchAll(RECORD)) {
-        const [connectMs, responseMs, grpcStatus] = rest;
-        if (grpcStatus !== undefined) grpcServices.add(service);
-        const { statuses, errors, responseSeconds, outcomes } = countersOf(
-          service === NO_SERVICE ? '' : service,
-        );
-        if (status !== ABSENT) increase(statuses, `${status.charAt(0)}xx`);
-        const error = end === CUT_END ? CUT_ERRORS[status] : errorOf(end, task);
-        if (error !== undefined) increase(errors, error);
-        const waitedMs = Number(responseMs) < 0 ? undefined : Number(connectMs) + Number(responseMs);
-        if (waitedMs !== undefined) responseSeconds.observe(waitedMs / MS_PER_SECOND);
-        const tasks = byTask.get(service);
-        // Until HAProxy reads their status, calls say nothing in favour of a new version.
-        const isUnread =
-          grpcStatus === ABSENT && status === '200' && error === undefined && judged.includes(service);
-        if (isUnread) continue;
-        const record = {
-          task,
-          status: Number(status),
-          grpcStatus: Number(grpcStatus ?? ABSENT),
-          error,
-          waitedMs,
-        };
-        rememberAnswer(
-          lastFailures.getOrInsertComputed(service, () => new Map()),
-          record,
-        );
-        if (isForTask(record) && error !== 'client')
-          outcomes[isFailure(record) ? 'failures' : 'successes'] += 1;
-        if (task === LOGIN_ANSWER && record.status >= 500) outcomes.failures += 1;
-        if (tasks !== undefined) countTask(tasks, record);
-      }
-    },
+    add: (lines: string) => count(lines, services),
+    /** These records count only for their tasks, because the log may still get them. */
+    addSpare: (lines: string) => count(lines, new Map()),
     /** Sets the counts to zero, and keeps the last answers. */
     reset: () => services.clear(),
     /** These are always kept, because an update may stop the old tasks before the leader asks about them. */

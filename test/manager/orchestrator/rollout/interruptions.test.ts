@@ -213,12 +213,16 @@ describe('an update of a site', () => {
   for (const [state, other] of Object.entries({
     'is lost': silent('n2', -1),
     'has no HAProxy': plainNode('n2'),
-    'cannot log requests': node('n2', { diskFault: { kind: 'hanging', sinceMs: 0 } }),
   })) {
     it(`does not wait for a node that ${state}`, () => {
       assert.equal(stateAt(5, { nodes: [node('n1'), other] }, from('n1', 4)), 'completed');
     });
   }
+
+  it('waits for a node whose disk has failed', () => {
+    const nodes = [node('n1'), node('n2', { diskFault: { kind: 'full', sinceMs: 0 } })];
+    assert.equal(stateAt(5, { nodes }, from('n1', 4)), 'updating');
+  });
 
   it('fails when a node has not reported for its deadline', () => {
     assert.equal(stateAt(700, {}, []), 'paused');
