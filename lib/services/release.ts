@@ -124,7 +124,10 @@ function isSignificant(count: number, expected: number): boolean {
   return count > expected + 3 * Math.sqrt(expected) + 1;
 }
 
-export function judgeNumbers(policy: ReleasePolicy, numbers: ReleaseNumbers | undefined): Judgement {
+export function judgeNumbers(
+  policy: ReleasePolicy,
+  numbers: Pick<ReleaseNumbers, 'requests' | 'errors' | 'slow' | 'latencyMs'> | undefined,
+): Judgement {
   if (!isMeasured(policy)) return { verdict: 'good' };
   if (numbers === undefined) return { verdict: 'few' };
   const { requests, errors, slow, latencyMs } = numbers;

@@ -155,6 +155,13 @@ export function judgeRequests(scope: ServicePass, isOutdated: OutdatedCheck): st
   return undefined;
 }
 
+/** Returns the last answers of the tasks, if nearly all of them have failed. */
+export function deadAnswersOf(scope: ServicePass, tasks: readonly Task[]): Answers | undefined {
+  return windowsOf(scope)
+    .map((window) => lastAnswersOf(window, tasks))
+    .find(isDead);
+}
+
 function isInDoubt(last: Answers): boolean {
   return last.requests > 0 && last.requests < MIN_REQUESTS && isFailing(last);
 }

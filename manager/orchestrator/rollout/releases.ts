@@ -28,6 +28,7 @@ import {
   isLastStep,
   isMeasured,
   isOfRelease,
+  type Judgement,
   judgeNumbers,
   newTasksOf,
   releaseText,
@@ -59,6 +60,7 @@ import {
   wakeAt,
 } from '../pass.ts';
 import { endedWithin, isRunning } from '../slots.ts';
+import { deadAnswersOf } from './failing-requests.ts';
 import { CATCH_UP_MS, isCatchingUp, unknownRequests } from './interruptions.ts';
 import { describeFailure, listenWaitMs, monitorMs } from './update-progress.ts';
 
@@ -165,13 +167,25 @@ function judgeStep(scope: ReleasePass): Service {
   const stored = nowMs < dueAtMs ? scope : withCurrentNumbers(scope);
   const isEnding = awaitStep(stored) !== stored.release;
   const current = isEnding ? withCurrentNumbers(scope) : stored;
-  const judgement = judgeNumbers(release.policy, current.release.numbers);
+  const judgement = judgeAnswers(current);
   if (judgement.verdict === 'bad')
     return withdraw(current, { failure: judgement.failure, text: failureText(judgement.failure) ?? '' });
   // Both versions run meanwhile, and the user can decide, so this wait has no deadline.
   const unknown =
     isEnding && isMeasured(release.policy) ? unknownRequests(scope, stepEndMs(scope)) : undefined;
   return withRelease(service, unknown === undefined ? awaitStep(current) : stored.release, unknown?.reason);
+}
+
+/** The numbers lack what happened before the first report to this leader, but nodes remember their last answers. */
+function judgeAnswers(scope: ReleasePass): Judgement {
+  const { view, service, release } = scope;
+  const judgement = judgeNumbers(release.policy, release.numbers);
+  if (judgement.verdict !== 'few') return judgement;
+  const tasks = view
+    .tasksOfService(service.id)
+    .filter((task) => isOfRelease(release, task) && isRunning(task));
+  const dead = deadAnswersOf(scope, tasks);
+  return dead === undefined ? judgement : judgeNumbers(release.policy, { ...dead, slow: 0, latencyMs: 0 });
 }
 
 function withCurrentNumbers(scope: ReleasePass): ReleasePass {

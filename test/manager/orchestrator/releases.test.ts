@@ -360,6 +360,22 @@ describe('the analysis of a canary release', () => {
     assert.equal(webOf(store).release?.state, 'finishing');
   });
 
+  it('rolls back for the last answers from before the first report to a new leader', () => {
+    const stateAfter = (counted: number, errors: number) => {
+      const store = routed(BLUE_GREEN);
+      advance(store, 5_000);
+      const taskId = store.view.tasksOfService('web').find(({ specVersion }) => specVersion === 2)?.id ?? '';
+      const window = loadsOf({ requests: counted }, store.nowMs + 7_000_000).get('web') ?? assert.fail();
+      const lastAnswers = new Map([['n1', [{ taskId, requests: 10, errors }]]]);
+      analyze(store, 7_200_000, new Map([['web', { ...window, lastAnswers }]]));
+      return webOf(store).release?.state;
+    };
+    assert.deepEqual(
+      [stateAfter(0, 10), stateAfter(0, 2), stateAfter(10_000, 10)],
+      ['withdrawing', 'finishing', 'finishing'],
+    );
+  });
+
   it('waits for a full period of measurements after a change of the leader', () => {
     const store = routed();
     const withoutErrors = { requests: 1_000 };
