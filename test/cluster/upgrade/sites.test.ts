@@ -85,6 +85,8 @@ describe('the sites of a swarm of 0.3.0', { skip: skip || noHistory }, () => {
       await awaitStatuses(cluster, 'h3', '503,503');
       await cluster.install('h3', PRESENT);
       await awaitStatuses(cluster, 'h3', '200,401');
+      const { stdout } = await execInHost(cluster.name, 'h3', ['pgrep', '-af', '[-]-write-log']);
+      assert.match(stdout, /^.*spare-access\.log\n$/, 'the writer of the access log is replaced');
     } finally {
       await cluster.close();
     }
