@@ -6,6 +6,7 @@ import { createAccessCounts, type RequestsByTask, type ServiceRequests } from '.
 
 /** How often the log is read. Even a busy node takes much longer to fill a file, so no rotation is missed. */
 const READ_INTERVAL_MS = 5_000;
+const SPARE_POLL_MS = 250;
 /** The number of bytes that are read in one turn of the event loop. */
 const PIECE_BYTES = 256 * 1024;
 /** The part of the log that a new daemon reads for the last answers of tasks. */
@@ -33,11 +34,16 @@ export async function followAccessLog(path: string, sparePath: string, clock: Cl
   reader.offset = Math.max(0, ((await reader.file?.stat())?.size ?? 0) - RECALLED_BYTES);
   const readLog = inTurn(() => readNewRecords(reader));
   const readSpare = inTurn(() => readSpareRecords(spare));
+  /** On a disk that hangs, a read may wait for a write. The spare file then has the new records. */
   async function catchUp(): Promise<void> {
-    const reading = readLog();
+    const spareFound = Promise.withResolvers<void>();
+    const stopLooking = runPeriodically(clock, SPARE_POLL_MS, async () => {
+      await readSpare();
+      if (spare.file !== undefined) spareFound.resolve();
+    });
+    await Promise.race([readLog(), spareFound.promise]);
+    stopLooking();
     await readSpare();
-    // On a disk that hangs, a read may wait for a write.
-    if (spare.file === undefined) await reading;
   }
   await readLog();
   await readSpare();

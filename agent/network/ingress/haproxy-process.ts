@@ -1,6 +1,6 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { type FileHandle, open, readFile, rm, writeFile } from 'node:fs/promises';
+import { type FileHandle, open, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describeError, SkepError, tryOr } from '../../../lib/errors.ts';
@@ -122,13 +122,25 @@ export function clearErrors({ folder }: HaproxyPaths): Promise<void> {
   return writeFile(join(folder, ERROR_FILE), '', { mode: 0o600 });
 }
 
+/** The writer of an earlier HAProxy may still wait for its disk, but reads another pipe. */
+async function findReaders(pipePath: string, args: readonly string[]): Promise<readonly number[]> {
+  const { dev, ino } = await stat(pipePath);
+  const found: number[] = [];
+  for (const pid of await findProcesses(args)) {
+    const input = await stat(`/proc/${pid}/fd/0`).catch(() => undefined);
+    if (input?.dev === dev && input.ino === ino) found.push(pid);
+  }
+  return found;
+}
+
 /** Starts the access log writer unless it is already running. The writer exits when HAProxy does. */
 export async function startLogWriter(place: HaproxyPaths): Promise<void> {
   const withoutSpare = ['--write-log', place.accessLogPath, String(LOG_FILE_BYTES), String(LOG_FILES)];
   const args = [...withoutSpare, spareLogPath(place)];
-  if ((await findProcesses(args)).length > 0) return;
+  const writers = await findReaders(join(place.folder, LOG_PIPE), withoutSpare);
+  for (const pid of writers) if ((await commandLineOf(pid)).includes(spareLogPath(place))) return;
   // The writer of 0.4.0 has no spare file. The pipe keeps the records meanwhile.
-  for (const pid of await findProcesses(withoutSpare)) signalProcess(pid, 'SIGTERM');
+  for (const pid of writers) signalProcess(pid, 'SIGTERM');
   const input = await open(join(place.folder, LOG_PIPE), 'r');
   const errors = await open(join(place.folder, `log-${ERROR_FILE}`), 'w', 0o600);
   try {

@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <libgen.h>
 #include <limits.h>
+#include <poll.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -17,7 +18,7 @@
 
 /* The size of the buffer and the pipe, enough for what a busy program writes during PAUSE_MS. */
 #define INPUT_BYTES (1024u * 1024u)
-#define QUEUE_BYTES (2 * INPUT_BYTES)
+#define BATCH_BYTES (2 * INPUT_BYTES)
 #define SPARE_BYTES (4u * 1024u * 1024u)
 /* The pause between reads, because waking up for each line would cost more than writing it. */
 #define PAUSE_MS 50
@@ -30,14 +31,20 @@ struct target {
   struct log_file file;
 };
 
-/* The records that wait for the thread which writes the log. No other thread waits for its disk. */
-static struct {
-  char buffers[2][QUEUE_BYTES];
-  /* The buffer that takes new records. The other one is being written. */
-  unsigned current;
+struct batch {
+  char records[BATCH_BYTES];
   size_t length;
-  bool is_writing, has_failed, has_ended;
+};
+
+/* The records on their way to the log. A thread writes them, so that the input never waits for a disk that hangs. */
+static struct batch batches[2];
+static struct {
+  struct batch *waiting, *writing;
+  bool is_writing, has_ended;
   int64_t writing_since_ms;
+  /* While this is true, each record of the queue is also in the spare file. */
+  bool uses_spare;
+  struct target spare;
 } queue;
 static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t changed = PTHREAD_COND_INITIALIZER;
@@ -53,6 +60,12 @@ static bool read_number(const char *text, uint64_t maximum, uint64_t *number) {
   return errno == 0 && end != text && *end == 0 && *number > 0 && *number <= maximum;
 }
 
+/* Errors are ignored, because the log then fails to open. */
+static void make_folder_of(const char *path) {
+  char copy[PATH_MAX];
+  if (snprintf(copy, sizeof copy, "%s", path) < (int)sizeof copy) (void)mkdir(dirname(copy), 0750);
+}
+
 static bool open_target(struct target *target) {
   if (target->file.descriptor >= 0) return true;
   log_close(&target->file);
@@ -66,73 +79,93 @@ static bool write_target(struct target *target, const char *records, size_t leng
   return target->file.lost_records == 0;
 }
 
-/* Errors are ignored, because the log then fails to open. */
-static void make_folder_of(const char *path) {
-  char copy[PATH_MAX];
-  if (snprintf(copy, sizeof copy, "%s", path) < (int)sizeof copy) (void)mkdir(dirname(copy), 0750);
+/* The caller holds the mutex. */
+static void begin_spare(void) {
+  if (queue.uses_spare) return;
+  queue.uses_spare = true;
+  (void)write_target(&queue.spare, queue.writing->records, queue.writing->length);
+  (void)write_target(&queue.spare, queue.waiting->records, queue.waiting->length);
+}
+
+/* The caller holds the mutex. */
+static void end_spare(void) {
+  queue.uses_spare = false;
+  log_close(&queue.spare.file);
+  if (unlink(queue.spare.path) < 0 && errno != ENOENT) perror(queue.spare.path);
+}
+
+/* Waits for the next records. Returns false at the end of the input. */
+static bool take_batch(bool was_written) {
+  require(pthread_mutex_lock(&mutex));
+  /* After the end of the input, the spare file may belong to the next writer. */
+  if (!queue.has_ended && !was_written) begin_spare();
+  if (!queue.has_ended && was_written && queue.uses_spare && queue.waiting->length == 0) end_spare();
+  struct batch *written = queue.writing;
+  written->length = 0;
+  queue.is_writing = false;
+  while (queue.waiting->length == 0 && !queue.has_ended) require(pthread_cond_wait(&changed, &mutex));
+  queue.writing = queue.waiting;
+  queue.waiting = written;
+  queue.is_writing = true;
+  queue.writing_since_ms = monotonic_ms();
+  require(pthread_mutex_unlock(&mutex));
+  return queue.writing->length > 0;
 }
 
 static void *write_queue(void *argument) {
   struct target *log = argument;
-  /* The first turn has no records, and opens the log. */
-  const char *records = "";
-  size_t length = 0;
-  do {
+  make_folder_of(log->path);
+  bool is_written = open_target(log);
+  if (!is_written) perror(log->path);
+  while (take_batch(is_written)) {
     if (log->file.descriptor < 0) make_folder_of(log->path);
-    bool is_written = write_target(log, records, length);
-    require(pthread_mutex_lock(&mutex));
-    queue.has_failed = !is_written;
-    queue.is_writing = false;
-    while (queue.length == 0 && !queue.has_ended) require(pthread_cond_wait(&changed, &mutex));
-    records = queue.buffers[queue.current];
-    length = queue.length;
-    queue.current = 1 - queue.current;
-    queue.length = 0;
-    queue.is_writing = true;
-    queue.writing_since_ms = monotonic_ms();
-    require(pthread_mutex_unlock(&mutex));
-  } while (length > 0);
+    is_written = write_target(log, queue.writing->records, queue.writing->length);
+  }
   log_close(&log->file);
   return NULL;
 }
 
-/* Returns false if the records will probably not reach the log soon. */
-static bool add_to_queue(const char *records, size_t length) {
+/* Begins the spare file if a write hangs. Returns the number of bytes that are in neither file yet. */
+static size_t watch_queue(void) {
   require(pthread_mutex_lock(&mutex));
-  bool fits = length <= QUEUE_BYTES - queue.length;
-  if (fits) {
-    memcpy(queue.buffers[queue.current] + queue.length, records, length);
-    queue.length += length;
+  if (queue.is_writing && monotonic_ms() - queue.writing_since_ms > HANGING_MS) begin_spare();
+  size_t unwritten = queue.uses_spare ? 0 : queue.writing->length + queue.waiting->length;
+  require(pthread_mutex_unlock(&mutex));
+  return unwritten;
+}
+
+static void pause_for(long duration_ms) {
+  const struct timespec duration = {.tv_nsec = duration_ms * 1000000L};
+  (void)nanosleep(&duration, NULL);
+}
+
+/* The log loses the records that do not fit while its disk hangs. */
+static void add_to_queue(const char *records, size_t length) {
+  while (watch_queue() + length > BATCH_BYTES) pause_for(1);
+  require(pthread_mutex_lock(&mutex));
+  struct batch *waiting = queue.waiting;
+  if (length <= BATCH_BYTES - waiting->length) {
+    memcpy(waiting->records + waiting->length, records, length);
+    waiting->length += length;
   }
-  bool hangs = queue.is_writing && monotonic_ms() - queue.writing_since_ms > HANGING_MS;
-  bool works = fits && !hangs && !queue.has_failed;
+  if (queue.uses_spare) (void)write_target(&queue.spare, records, length);
   require(pthread_cond_signal(&changed));
   require(pthread_mutex_unlock(&mutex));
-  return works;
 }
 
 static void end_queue(void) {
   require(pthread_mutex_lock(&mutex));
   queue.has_ended = true;
+  log_close(&queue.spare.file);
   require(pthread_cond_signal(&changed));
   require(pthread_mutex_unlock(&mutex));
-}
-
-static void remove_spare(struct target *spare) {
-  log_close(&spare->file);
-  if (unlink(spare->path) < 0 && errno != ENOENT) perror(spare->path);
-}
-
-static void pass_on(struct target *spare, const char *records, size_t length) {
-  if (!add_to_queue(records, length)) (void)write_target(spare, records, length);
-  else if (spare->file.descriptor >= 0) remove_spare(spare);
 }
 
 /*
  * Writes the complete lines that start with `{`, and drops the others. Moves the incomplete last line to the start of
  * `input`, and returns its length.
  */
-static size_t write_records(struct target *spare, char *input, size_t length) {
+static size_t write_records(char *input, size_t length) {
   size_t kept = 0, start = 0;
   const char *newline;
   while ((newline = memchr(input + start, '\n', length - start)) != NULL) {
@@ -143,34 +176,37 @@ static size_t write_records(struct target *spare, char *input, size_t length) {
     }
     start += line_length;
   }
-  if (kept > 0) pass_on(spare, input, kept);
+  if (kept > 0) add_to_queue(input, kept);
   if (start == 0) return length < INPUT_BYTES ? length : 0;
   memmove(input, input + start, length - start);
   return length - start;
 }
 
-static void read_input(struct target *spare) {
+static void read_input(void) {
   static char input[INPUT_BYTES];
   /* Errors are ignored, because a smaller pipe works too, but loses lines earlier. */
   (void)fcntl(STDIN_FILENO, F_SETPIPE_SZ, INPUT_BYTES);
   size_t length = 0;
   for (;;) {
+    struct pollfd pipe = {.fd = STDIN_FILENO, .events = POLLIN};
+    if (watch_queue() > 0 && poll(&pipe, 1, PAUSE_MS) <= 0) continue;
     ssize_t received = read(STDIN_FILENO, input + length, INPUT_BYTES - length);
     if (received < 0 && errno == EINTR) continue;
     if (received <= 0) return;
-    length = write_records(spare, input, length + (size_t)received);
-    const struct timespec pause = {.tv_nsec = PAUSE_MS * 1000000L};
-    if ((size_t)received < INPUT_BYTES / 2) (void)nanosleep(&pause, NULL);
+    length = write_records(input, length + (size_t)received);
+    if ((size_t)received < INPUT_BYTES / 2) pause_for(PAUSE_MS);
   }
 }
 
 int run_log_input(char *const *words) {
   struct target log = {.path = words[0], .file.descriptor = -1};
-  struct target spare = {.path = words[3], .settings.max_bytes = SPARE_BYTES, .file.descriptor = -1};
   if (!read_number(words[1], INT64_MAX, &log.settings.max_bytes) ||
       !read_number(words[2], MAX_LOG_FILES, &log.settings.max_files))
     return 2;
-  remove_spare(&spare);
+  queue.spare = (struct target){.path = words[3], .settings.max_bytes = SPARE_BYTES, .file.descriptor = -1};
+  end_spare();
+  queue.waiting = &batches[0];
+  queue.writing = &batches[1];
   queue.is_writing = true;
   queue.writing_since_ms = monotonic_ms();
   pthread_t thread;
@@ -179,8 +215,7 @@ int run_log_input(char *const *words) {
     perror("skep-keeper: start a thread");
     return 1;
   }
-  read_input(&spare);
-  log_close(&spare.file);
+  read_input();
   end_queue();
   require(pthread_join(thread, NULL));
   return 0;

@@ -8,7 +8,7 @@
 /*
  * Appends the lines of standard input to a log until the input ends. The words are PATH MAX_BYTES MAX_FILES SPARE_PATH.
  * Files are rotated like the logs of containers. While the log fails or hangs, the spare file exists and has the latest
- * records; after a hang, the log may have some of them too. Returns the exit code: 2 for invalid numbers, 1 without a
+ * records; after a hang, the log gets the first of them too. Returns the exit code: 2 for invalid numbers, 1 without a
  * thread.
  */
 int run_log_input(char *const *words);

@@ -1,8 +1,11 @@
 import assert from 'node:assert/strict';
-import { appendFile, mkdtempDisposable, rm, writeFile } from 'node:fs/promises';
+import { execFileSync } from 'node:child_process';
+import { once } from 'node:events';
+import { appendFile, mkdtempDisposable, open, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { it } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { followAccessLog } from '../../../../agent/network/ingress/access-log.ts';
 import { systemClock } from '../../../../platform/system-clock.ts';
 
@@ -48,4 +51,22 @@ it('the spare file counts for tasks, but not for the totals', async () => {
   } finally {
     await log.close();
   }
+});
+
+it('a read of the log that hangs is not awaited once there is a spare file', {
+  timeout: 60_000,
+}, async (test) => {
+  await using folder = await mkdtempDisposable(join(tmpdir(), 'skep-access-'));
+  const [path, spare] = [join(folder.path, 'access.log'), join(folder.path, 'spare')];
+  const log = await followAccessLog(path, spare, systemClock);
+  // Opening a pipe waits for its other end.
+  execFileSync('mkfifo', [path]);
+  const reading = log.requestsByTask(['shop'], () => true);
+  await sleep(100);
+  await writeFile(spare, record('new', 500));
+  await Promise.race([reading, once(test.signal, 'abort')]);
+  const answers = log.lastAnswers('shop');
+  await using _ = await open(path, 'r+');
+  await log.close();
+  assert.deepEqual(answers, [{ taskId: 'new', requests: 1, errors: 1 }]);
 });
