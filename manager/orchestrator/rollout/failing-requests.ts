@@ -155,11 +155,9 @@ export function judgeRequests(scope: ServicePass, isOutdated: OutdatedCheck): st
   return undefined;
 }
 
-/** Returns the last answers of the tasks, if nearly all of them have failed. */
-export function deadAnswersOf(scope: ServicePass, tasks: readonly Task[]): Answers | undefined {
-  return windowsOf(scope)
-    .map((window) => lastAnswersOf(window, tasks))
-    .find(isDead);
+/** Returns the last answers of the tasks, with and without those at lost nodes. */
+export function lastAnswersAt(scope: ServicePass, tasks: readonly Task[]): readonly Answers[] {
+  return windowsOf(scope).map((window) => lastAnswersOf(window, tasks));
 }
 
 function isInDoubt(last: Answers): boolean {
@@ -184,7 +182,7 @@ export function judgeNewSite(
 ): { readonly isWatching: boolean; readonly failure?: string } {
   const { pass, view, context, service } = scope;
   const running = view.tasksOfService(service.id).filter(isRunning);
-  const answers = windowsOf(scope).map((window) => lastAnswersOf(window, running));
+  const answers = lastAnswersAt(scope, running);
   const untilMs = sinceMs + service.spec.update.monitorMs + (answers.some(isInDoubt) ? MAX_DOUBT_MS : 0);
   const isWatching = waitsUntil(scope, untilMs) || isCatchingUp(scope, service.createdAtMs, untilMs);
   if (isWatching) wakeAt(pass, context.nowMs + CHECK_PERIOD_MS);

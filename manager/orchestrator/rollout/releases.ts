@@ -60,7 +60,7 @@ import {
   wakeAt,
 } from '../pass.ts';
 import { endedWithin, isRunning } from '../slots.ts';
-import { deadAnswersOf } from './failing-requests.ts';
+import { lastAnswersAt } from './failing-requests.ts';
 import { CATCH_UP_MS, isCatchingUp, unknownRequests } from './interruptions.ts';
 import { describeFailure, listenWaitMs, monitorMs } from './update-progress.ts';
 
@@ -179,13 +179,17 @@ function judgeStep(scope: ReleasePass): Service {
 /** The numbers lack what happened before the first report to this leader, but nodes remember their last answers. */
 function judgeAnswers(scope: ReleasePass): Judgement {
   const { view, service, release } = scope;
-  const judgement = judgeNumbers(release.policy, release.numbers);
-  if (judgement.verdict !== 'few') return judgement;
+  const { policy, numbers } = release;
+  const judgement = judgeNumbers(policy, numbers);
+  if (judgement.verdict !== 'few' || numbers === undefined || numbers.sinceMs <= release.sinceMs)
+    return judgement;
   const tasks = view
     .tasksOfService(service.id)
     .filter((task) => isOfRelease(release, task) && isRunning(task));
-  const dead = deadAnswersOf(scope, tasks);
-  return dead === undefined ? judgement : judgeNumbers(release.policy, { ...dead, slow: 0, latencyMs: 0 });
+  const ofLast = lastAnswersAt(scope, tasks).map(({ requests, errors }) =>
+    judgeNumbers(policy, { requests, errors: Math.round(errors), slow: 0, latencyMs: 0 }),
+  );
+  return ofLast.find(({ verdict }) => verdict === 'bad') ?? judgement;
 }
 
 function withCurrentNumbers(scope: ReleasePass): ReleasePass {

@@ -361,19 +361,23 @@ describe('the analysis of a canary release', () => {
   });
 
   it('rolls back for the last answers from before the first report to a new leader', () => {
-    const stateAfter = (counted: number, errors: number) => {
-      const store = routed(BLUE_GREEN);
+    const stateAfter = (
+      counted: number,
+      requests: number,
+      errors: number,
+      countedSinceMs = START + 20_000,
+    ) => {
+      const store = routed({ ...BLUE_GREEN, keepMs: 60_000 });
       advance(store, 5_000);
       const taskId = store.view.tasksOfService('web').find(({ specVersion }) => specVersion === 2)?.id ?? '';
-      const window = loadsOf({ requests: counted }, store.nowMs + 7_000_000).get('web') ?? assert.fail();
-      const lastAnswers = new Map([['n1', [{ taskId, requests: 10, errors }]]]);
-      analyze(store, 7_200_000, new Map([['web', { ...window, lastAnswers }]]));
+      const window = loadsOf({ requests: counted }, countedSinceMs).get('web') ?? assert.fail();
+      const lastAnswers = new Map([['n1', [{ taskId, requests, errors }]]]);
+      analyze(store, 120_000, new Map([['web', { ...window, lastAnswers }]]));
       return webOf(store).release?.state;
     };
-    assert.deepEqual(
-      [stateAfter(0, 10), stateAfter(0, 2), stateAfter(10_000, 10)],
-      ['withdrawing', 'finishing', 'finishing'],
-    );
+    assert.deepEqual([stateAfter(0, 10, 10), stateAfter(0, 3, 3)], ['withdrawing', 'withdrawing']);
+    assert.deepEqual([stateAfter(0, 10, 2), stateAfter(10_000, 10, 10)], ['finishing', 'finishing']);
+    assert.equal(stateAfter(0, 10, 10, START), 'finishing', 'these answers are of an earlier step');
   });
 
   it('waits for a full period of measurements after a change of the leader', () => {
