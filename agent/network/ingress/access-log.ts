@@ -90,7 +90,7 @@ function inTurn(read: () => Promise<void>): () => Promise<void> {
   };
 }
 
-/** The writer removes the spare file when the log works again. */
+/** The writer removes the spare file once the log has worked for a while. */
 async function readSpareRecords(spare: LogReader): Promise<void> {
   await readNewRecords(spare);
   if (spare.file === undefined || (await pathExists(spare.path))) return;

@@ -24,6 +24,8 @@
 #define PAUSE_MS 50
 /* A write that takes longer than this hangs. */
 #define HANGING_MS 1000
+/* The time for which the spare file stays after a fault, so that its reader finds it. */
+#define KEEP_SPARE_MS 10000
 
 struct target {
   const char *path;
@@ -43,8 +45,9 @@ static struct {
   bool is_writing, has_ended;
   int64_t writing_since_ms;
   /* While this is true, each record of the queue is also in the spare file. */
-  bool uses_spare;
+  bool hangs;
   struct target spare;
+  int64_t spare_used_ms;
 } queue;
 static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t changed = PTHREAD_COND_INITIALIZER;
@@ -80,26 +83,29 @@ static bool write_target(struct target *target, const char *records, size_t leng
 }
 
 /* The caller holds the mutex. */
-static void begin_spare(void) {
-  if (queue.uses_spare) return;
-  queue.uses_spare = true;
-  (void)write_target(&queue.spare, queue.writing->records, queue.writing->length);
-  (void)write_target(&queue.spare, queue.waiting->records, queue.waiting->length);
+static void write_spare(const char *records, size_t length) {
+  (void)write_target(&queue.spare, records, length);
+  queue.spare_used_ms = monotonic_ms();
 }
 
 /* The caller holds the mutex. */
-static void end_spare(void) {
-  queue.uses_spare = false;
-  log_close(&queue.spare.file);
-  if (unlink(queue.spare.path) < 0 && errno != ENOENT) perror(queue.spare.path);
+static void finish_write(bool was_written) {
+  int64_t now_ms = monotonic_ms();
+  if (queue.hangs) {
+    queue.hangs = now_ms - queue.writing_since_ms > HANGING_MS && queue.waiting->length > 0;
+  } else if (!was_written) {
+    write_spare(queue.writing->records, queue.writing->length);
+  } else if (queue.spare.file.descriptor >= 0 && now_ms - queue.spare_used_ms > KEEP_SPARE_MS) {
+    log_close(&queue.spare.file);
+    if (unlink(queue.spare.path) < 0 && errno != ENOENT) perror(queue.spare.path);
+  }
 }
 
 /* Waits for the next records. Returns false at the end of the input. */
 static bool take_batch(bool was_written) {
   require(pthread_mutex_lock(&mutex));
   /* After the end of the input, the spare file may belong to the next writer. */
-  if (!queue.has_ended && !was_written) begin_spare();
-  if (!queue.has_ended && was_written && queue.uses_spare && queue.waiting->length == 0) end_spare();
+  if (!queue.has_ended) finish_write(was_written);
   struct batch *written = queue.writing;
   written->length = 0;
   queue.is_writing = false;
@@ -128,8 +134,12 @@ static void *write_queue(void *argument) {
 /* Begins the spare file if a write hangs. Returns the number of bytes that are in neither file yet. */
 static size_t watch_queue(void) {
   require(pthread_mutex_lock(&mutex));
-  if (queue.is_writing && monotonic_ms() - queue.writing_since_ms > HANGING_MS) begin_spare();
-  size_t unwritten = queue.uses_spare ? 0 : queue.writing->length + queue.waiting->length;
+  if (!queue.hangs && queue.is_writing && monotonic_ms() - queue.writing_since_ms > HANGING_MS) {
+    queue.hangs = true;
+    write_spare(queue.writing->records, queue.writing->length);
+    write_spare(queue.waiting->records, queue.waiting->length);
+  }
+  size_t unwritten = queue.hangs ? 0 : queue.writing->length + queue.waiting->length;
   require(pthread_mutex_unlock(&mutex));
   return unwritten;
 }
@@ -148,7 +158,7 @@ static void add_to_queue(const char *records, size_t length) {
     memcpy(waiting->records + waiting->length, records, length);
     waiting->length += length;
   }
-  if (queue.uses_spare) (void)write_target(&queue.spare, records, length);
+  if (queue.hangs) write_spare(records, length);
   require(pthread_cond_signal(&changed));
   require(pthread_mutex_unlock(&mutex));
 }
@@ -204,7 +214,8 @@ int run_log_input(char *const *words) {
       !read_number(words[2], MAX_LOG_FILES, &log.settings.max_files))
     return 2;
   queue.spare = (struct target){.path = words[3], .settings.max_bytes = SPARE_BYTES, .file.descriptor = -1};
-  end_spare();
+  /* Takes over the file of an earlier writer, to remove it later. */
+  if (access(queue.spare.path, F_OK) == 0) write_spare("", 0);
   queue.waiting = &batches[0];
   queue.writing = &batches[1];
   queue.is_writing = true;

@@ -61,13 +61,16 @@ describe('the writer of the access log', { skip: reasonToSkip() }, () => {
     assert.equal(statSync(path).size, statSync(input).size);
   });
 
-  it('keeps the first records that a full disk refuses, and returns to the log', async (test) => {
+  it('keeps the records that a full disk refuses for a moment, and returns to the log', async (test) => {
     const { place, disk, send, awaitCount } = await openLog(test);
     const fill = 'cat /dev/zero > filler; sync -f .; while head -c 1024 /dev/zero >> filler; do :; done';
     spawnSync('sh', ['-c', fill], { cwd: disk });
     send(30);
-    await awaitCount(30);
+    await eventually('the spare file', () => pathExists(spareLogPath(place)));
     execFileSync('sh', ['-c', 'rm filler; sync -f .'], { cwd: disk });
+    send(1);
+    await eventually('the log', () => statSync(place.accessLogPath).size > 0);
+    await awaitCount(31);
     await eventually('the end of the spare file', async () => {
       send(1);
       return !(await pathExists(spareLogPath(place)));
