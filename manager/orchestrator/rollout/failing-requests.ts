@@ -26,7 +26,7 @@ const CHECK_PERIOD_MS = 1_000;
 /** The time after the monitor time in which a version whose first requests have failed may get enough for a verdict. */
 const MAX_DOUBT_MS = 60_000;
 
-function isFailing({ requests, errors }: Answers): boolean {
+export function isFailing({ requests, errors }: Answers): boolean {
   return errors >= requests * FAILING_SHARE;
 }
 

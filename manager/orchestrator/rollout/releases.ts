@@ -60,7 +60,7 @@ import {
   wakeAt,
 } from '../pass.ts';
 import { endedWithin, isRunning } from '../slots.ts';
-import { lastAnswersAt } from './failing-requests.ts';
+import { isFailing, lastAnswersAt } from './failing-requests.ts';
 import { CATCH_UP_MS, isCatchingUp, unknownRequests } from './interruptions.ts';
 import { describeFailure, listenWaitMs, monitorMs } from './update-progress.ts';
 
@@ -181,14 +181,16 @@ function judgeAnswers(scope: ReleasePass): Judgement {
   const { view, service, release } = scope;
   const { policy, numbers } = release;
   const judgement = judgeNumbers(policy, numbers);
-  if (judgement.verdict !== 'few' || numbers === undefined || numbers.sinceMs <= release.sinceMs)
-    return judgement;
+  if (judgement.verdict !== 'few' || numbers === undefined) return judgement;
+  if (numbers.sinceMs <= Math.max(release.sinceMs, numbers.untilMs - LONGEST_WINDOW_MS)) return judgement;
   const tasks = view
     .tasksOfService(service.id)
     .filter((task) => isOfRelease(release, task) && isRunning(task));
-  const ofLast = lastAnswersAt(scope, tasks).map(({ requests, errors }) =>
-    judgeNumbers(policy, { requests, errors: Math.round(errors), slow: 0, latencyMs: 0 }),
-  );
+  const ofLast = lastAnswersAt(scope, tasks)
+    .filter(isFailing)
+    .map(({ requests, errors }) =>
+      judgeNumbers(policy, { requests, errors: Math.round(errors), slow: 0, latencyMs: 0 }),
+    );
   return ofLast.find(({ verdict }) => verdict === 'bad') ?? judgement;
 }
 

@@ -365,19 +365,23 @@ describe('the analysis of a canary release', () => {
       counted: number,
       requests: number,
       errors: number,
-      countedSinceMs = START + 20_000,
+      { countedSinceMs = START + 20_000, keepMs = 60_000 } = {},
     ) => {
-      const store = routed({ ...BLUE_GREEN, keepMs: 60_000 });
+      const store = routed({ ...BLUE_GREEN, keepMs });
       advance(store, 5_000);
       const taskId = store.view.tasksOfService('web').find(({ specVersion }) => specVersion === 2)?.id ?? '';
       const window = loadsOf({ requests: counted }, countedSinceMs).get('web') ?? assert.fail();
       const lastAnswers = new Map([['n1', [{ taskId, requests, errors }]]]);
-      analyze(store, 120_000, new Map([['web', { ...window, lastAnswers }]]));
+      analyze(store, 2 * keepMs, new Map([['web', { ...window, lastAnswers }]]));
       return webOf(store).release?.state;
     };
     assert.deepEqual([stateAfter(0, 10, 10), stateAfter(0, 3, 3)], ['withdrawing', 'withdrawing']);
-    assert.deepEqual([stateAfter(0, 10, 2), stateAfter(10_000, 10, 10)], ['finishing', 'finishing']);
-    assert.equal(stateAfter(0, 10, 10, START), 'finishing', 'these answers are of an earlier step');
+    assert.deepEqual(
+      [stateAfter(0, 19, 2), stateAfter(0, 20, 3), stateAfter(10_000, 10, 10)],
+      ['finishing', 'finishing', 'finishing'],
+    );
+    assert.equal(stateAfter(0, 10, 10, { countedSinceMs: START }), 'finishing', 'of an earlier step');
+    assert.equal(stateAfter(0, 10, 10, { countedSinceMs: START, keepMs: 3_600_000 }), 'finishing', 'too old');
   });
 
   it('waits for a full period of measurements after a change of the leader', () => {
