@@ -292,18 +292,20 @@ async function loadOf(
   const services = (state?.balancers ?? []).filter(({ id }) => serviceIds.includes(id));
   const names = services.map(({ name }) => name);
   const liveTaskIds = new Set(state?.backends.map(({ id }) => id));
-  const [counted, open] = await Promise.all([
+  const [counted, activity] = await Promise.all([
     accessLog.requestsByTask(names, (id) => liveTaskIds.has(id)),
-    names.length === 0 ? new Map<string, number>() : ingress.openRequestsByTask(new Set(names)),
+    names.length === 0 ? [] : ingress.activityOfServices(new Set(names)),
   ]);
   return new Map(
     services.map(({ id, name }) => {
       const { sinceMs = clock.nowMs(), tasks = new Map<string, RequestCounts>() } = counted.get(name) ?? {};
-      const load = new Map([...tasks].map(([task, counts]) => [task, { ...counts, open: 0 }]));
-      for (const [task, count] of open) {
-        if (!task.startsWith(`${name}.`) || count === 0) continue;
+      const load = new Map<string, TaskRequests>(
+        [...tasks].map(([task, counts]) => [task, { ...counts, open: 0 }]),
+      );
+      for (const [task, { open, requests: sent, responses: answered }] of activity) {
+        if (!task.startsWith(`${name}.`) || sent === 0) continue;
         const taskId = idInTaskName(task);
-        load.set(taskId, { ...(load.get(taskId) ?? NO_REQUESTS), open: count });
+        load.set(taskId, { ...(load.get(taskId) ?? NO_REQUESTS), open, sent, answered });
       }
       return [
         id,

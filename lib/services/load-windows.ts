@@ -22,12 +22,43 @@ export interface RequestCounts {
 
 export type Answers = Pick<RequestCounts, 'requests' | 'errors'>;
 
+const FAILING_SHARE = 0.9;
+
+/** Reports whether nearly all requests have failed. */
+export function isFailing({ requests, errors }: Answers): boolean {
+  return errors >= requests * FAILING_SHARE;
+}
+
+export function sumOfAnswers(answers: Iterable<Answers>): Answers {
+  const sum = { requests: 0, errors: 0 };
+  for (const { requests, errors } of answers) {
+    sum.requests += requests;
+    sum.errors += errors;
+  }
+  return sum;
+}
+
 /** The number of requests for which a node keeps the {@link LastAnswers} of a task. */
 export const REMEMBERED_ANSWERS = 10;
 
 /** The last few requests that one node has sent to a task, also before the leader began to count. */
 export interface LastAnswers extends Answers {
   readonly taskId: string;
+}
+
+/** All requests that the HAProxy of one node has sent to a task. The errors are those without an answer so far. */
+export interface SentRequests extends Answers {
+  readonly taskId: string;
+  /** Since when nearly all are without one, by the clock of the leader. */
+  readonly hangingSinceMs?: number;
+}
+
+export interface NodeWindow {
+  /** When the last report came. */
+  readonly receivedAtMs: number;
+  /** The time from which the requests at this node are counted. */
+  readonly sinceMs: number;
+  readonly sent?: readonly SentRequests[];
 }
 
 /** The cumulative request counts of a task at one time, since the leader began to count. */
@@ -66,8 +97,8 @@ export interface LoadWindow {
   readonly completeSinceMs: number | undefined;
   /** IDs of connected nodes that have not reported for long, such as those of a version that cannot. */
   readonly silentNodes: readonly string[];
-  /** By the ID of each node: when its last report came, and since when its requests are counted. */
-  readonly nodes: ReadonlyMap<string, { readonly receivedAtMs: number; readonly sinceMs: number }>;
+  /** By the ID of the node. */
+  readonly nodes: ReadonlyMap<string, NodeWindow>;
   /** The time since which a node's report has been missing, by its ID. */
   readonly missingSinceMs: ReadonlyMap<string, number>;
   /** By task ID. The empty ID stands for requests that found no task. */

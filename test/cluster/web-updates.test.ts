@@ -3,10 +3,10 @@ import { after, before, describe, it } from 'node:test';
 import { execInHost, freezeHost, thawHost } from '../../playground/playground.ts';
 import { bringUp, eventually, pause, requireSkep, skep, skip, type TestCluster } from './test-cluster.ts';
 
-/** Listens on $PORT, and gives every request the status $STATUS. */
+/** Listens on $PORT, and gives every request the status $STATUS, after $DELAY seconds. */
 const SERVER = [
   'mkdir -p /tmp/site/cgi-bin && cd /tmp/site',
-  'echo -e \'#!/bin/sh\\necho -en "HTTP/1.1 $STATUS X\\\\r\\\\nConnection: close\\\\r\\\\n\\\\r\\\\n"\' > cgi-bin/index.cgi',
+  'echo -e \'#!/bin/sh\\nsleep 0$DELAY\\necho -en "HTTP/1.1 $STATUS X\\\\r\\\\nConnection: close\\\\r\\\\n\\\\r\\\\n"\' > cgi-bin/index.cgi',
   'busybox chmod +x cgi-bin/index.cgi',
   'exec httpd -f -p $PORT',
 ].join(' && ');
@@ -91,6 +91,18 @@ describe('the update of a site', { skip, concurrency: true }, () => {
       assert.match(error, /rolled back: the new version failed 10 of its last 10 requests/);
     });
     await awaitServed('errors');
+  });
+
+  it('is rolled back if the new version never answers, although no timeout ends its requests', async () => {
+    await createSite('hangs', '--update-failure-action=rollback', '--domain-timeout=1h');
+    const curl = ['curl', '-s', '-m0.3', '-w', '%{http_code}', '--noproxy', '*', '-H', 'Host: hangs.test'];
+    const update = failedUpdate('hangs', '--update-monitor=15s', '--env-add=DELAY=3600');
+    await eventually('15 visitors in a row give up', async () => {
+      const { stdout } = await execInHost(cluster.name, 'h1', [...curl, 'http://127.0.0.1/?[1-15]']);
+      return stdout === '000'.repeat(15) ? '' : stdout;
+    });
+    assert.match(await update, /rolled back: the new version left \d+ of its \d+ requests without an answer/);
+    await awaitServed('hangs');
   });
 
   it('fails again when it is repeated with a version that fails its requests', async () => {

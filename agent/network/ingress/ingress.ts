@@ -76,8 +76,7 @@ export interface Ingress {
   restart(): void;
   activity: Workers['activity'];
   openRequests: Workers['openRequests'];
-  /** Returns the number of open requests by the name of their task, for some services. */
-  openRequestsByTask: Workers['openRequestsByTask'];
+  activityOfServices: Workers['activityOfServices'];
   /** Ends HAProxy, and removes everything that it needed. */
   end(): Promise<void>;
   /** Stops the updates. HAProxy keeps running. */
@@ -198,8 +197,8 @@ export function createIngress(options: IngressOptions): Ingress {
       state.master !== undefined && watchdog.hasClients() ? state.workers.activity() : new Map(),
     openRequests: () =>
       state.master === undefined ? Promise.resolve(new Map()) : state.workers.openRequests(),
-    openRequestsByTask: (services) =>
-      state.master === undefined ? Promise.resolve(new Map()) : state.workers.openRequestsByTask(services),
+    activityOfServices: (services) =>
+      state.master === undefined ? Promise.resolve(new Map()) : state.workers.activityOfServices(services),
     async end() {
       await close();
       await stopHaproxy(place);

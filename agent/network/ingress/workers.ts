@@ -32,7 +32,8 @@ export interface Workers {
   /** Forgets the state of the workers, so that the next update reads it again. */
   forget(): void;
   openRequests(): Promise<ReadonlyMap<string, number>>;
-  openRequestsByTask(services: ReadonlySet<string>): Promise<ReadonlyMap<string, number>>;
+  /** Returns the counts of all workers by the name of the task. */
+  activityOfServices(services: ReadonlySet<string>): Promise<ReadonlyMap<string, TaskActivity>>;
   /** Returns the counts of the current worker by the name of the task, for the backends with open requests. */
   activity(): Promise<ReadonlyMap<string, TaskActivity>>;
   /** HAProxy 2.7 and later answer when they have loaded the configuration, and earlier versions at once. */
@@ -99,24 +100,20 @@ export function connectWorkers(socketPath: string): Workers {
   }
 
   /**
-   * Returns the open requests (the column `scur`) on all workers, grouped by `keyOf`. `statArgsOf` returns the
-   * `show stat` arguments: a backend or -1 for all, a type (2 = backends, 4 = servers), and -1 for all servers.
+   * Returns the statistics of all workers. `statArgsOf` returns the `show stat` arguments: a backend or -1 for all, a
+   * type (2 = backends, 4 = servers), and -1 for all servers.
    */
-  async function sumOpen(
+  async function readRows(
     statArgsOf: (pid: number) => Promise<readonly string[]>,
-    keyOf: (row: StatisticsRow) => string,
-  ): Promise<ReadonlyMap<string, number>> {
-    const open = new Map<string, number>();
+  ): Promise<readonly StatisticsRow[]> {
+    const rows: (readonly StatisticsRow[])[] = [];
     const found = await processes();
     const pids = found === undefined ? [] : [found.current ?? 0, ...found.old].filter((pid) => pid > 0);
-    for (const pid of pids) {
-      const answers = await ask(pid, ...(await statArgsOf(pid)).map((args) => `show stat ${args}`));
-      for (const row of parseStatistics(answers)) {
-        const key = keyOf(row);
-        if (key !== '') open.set(key, (open.get(key) ?? 0) + Number(row.scur));
-      }
-    }
-    return open;
+    for (const pid of pids)
+      rows.push(
+        parseStatistics(await ask(pid, ...(await statArgsOf(pid)).map((args) => `show stat ${args}`))),
+      );
+    return rows.flat();
   }
 
   return {
@@ -130,20 +127,21 @@ export function connectWorkers(socketPath: string): Workers {
       await ask(pid, ...commands);
     },
     forget: () => cachedStates.clear(),
-    openRequests: () =>
-      sumOpen(
-        async () => ['-1 2 -1'],
-        ({ pxname = '' }) => pxname.split(':')[0] ?? '',
-      ),
-    openRequestsByTask: (services) => {
+    async openRequests() {
+      const open = new Map<string, number>();
+      for (const { pxname = '', scur } of await readRows(async () => ['-1 2 -1'])) {
+        const [service = ''] = pxname.split(':');
+        if (service !== '') open.set(service, (open.get(service) ?? 0) + Number(scur));
+      }
+      return open;
+    },
+    async activityOfServices(services) {
       const isWanted = (backend: string): boolean => services.has(backend.split(':')[0] ?? '');
-      return sumOpen(
-        async (pid) => {
-          const servers = cachedStates.get(pid)?.servers ?? parseServers(await ask(pid, 'show backend'), '');
-          return [...servers.keys()].filter(isWanted).map((backend) => `${backend} 4 -1`);
-        },
-        ({ svname = '' }) => svname,
-      );
+      const rows = await readRows(async (pid) => {
+        const servers = cachedStates.get(pid)?.servers ?? parseServers(await ask(pid, 'show backend'), '');
+        return [...servers.keys()].filter(isWanted).map((backend) => `${backend} 4 -1`);
+      });
+      return activityOf(rows);
     },
     async activity() {
       const pid = (await processes())?.current;

@@ -3,6 +3,7 @@ import type { Task } from '../../../lib/domain/objects.ts';
 import {
   type Answers,
   addCounts,
+  isFailing,
   LATE_REPORT_MS,
   type LastAnswers,
   LOAD_WINDOW_MS,
@@ -10,10 +11,12 @@ import {
   type LoadWindow,
   type LoadWindows,
   NO_REQUESTS,
+  type NodeWindow,
   needsLoad,
   REMEMBERED_ANSWERS,
   type RequestCounts,
   type RequestTotals,
+  type SentRequests,
   type TaskWindow,
 } from '../../../lib/services/load-windows.ts';
 import type { NodeLoad, ServiceLoad, TaskRequests } from '../../../proto/messages.ts';
@@ -44,10 +47,9 @@ export interface LoadRecorder {
 }
 
 /** The last report of a node about a service, with the values calculated from it. */
-interface NodeReport {
+interface NodeReport extends NodeWindow {
   receivedAtMs: number;
-  /** The time from which the requests at this node are counted. */
-  readonly sinceMs: number;
+  sent: readonly SentRequests[];
   countedForMs: number;
   requests: Map<string, RequestCounts>;
   open: number;
@@ -169,7 +171,22 @@ function recordService(
   const answers =
     load.lastAnswers?.items ?? [...estimated.values()].filter(({ taskId }) => view.tasks.has(taskId));
   window.lastAnswers.set(nodeId, answers);
+  report.sent = sentRequestsAfter(report.sent, load, nowMs);
   recordRates(report, sampledAtMs, load);
+}
+
+function sentRequestsAfter(
+  before: readonly SentRequests[],
+  { tasks }: ServiceLoad,
+  nowMs: number,
+): readonly SentRequests[] {
+  const timesMs = new Map(before.map(({ taskId, hangingSinceMs }) => [taskId, hangingSinceMs]));
+  return tasks.flatMap(({ taskId, requests }) => {
+    const { sent = 0, answered = 0 } = requests ?? {};
+    if (sent === 0) return [];
+    const counts = { taskId, requests: sent, errors: Math.max(0, sent - answered) };
+    return isFailing(counts) ? { ...counts, hangingSinceMs: timesMs.get(taskId) ?? nowMs } : counts;
+  });
 }
 
 /** Estimates the last answers of a task from the earlier ones, and from the requests since then. Errors may be a fraction. */
@@ -184,6 +201,7 @@ function newReport(window: ServiceRecord, source: ReportSource, isFromEarlierLea
   return {
     receivedAtMs: source.nowMs,
     sinceMs: isFromEarlierLeader ? source.nowMs : window.requestedAtMs,
+    sent: [],
     countedForMs: 0,
     requests: new Map(),
     open: 0,

@@ -6,29 +6,27 @@ import { withoutConstraints } from '../../../lib/placement/placement.ts';
 import { isSameTaskButForContents, isSameTaskSpec } from '../../../lib/services/file-versions.ts';
 import {
   type Answers,
+  isFailing,
   isWatchedUpdate,
   type LoadWindow,
   requestsSince,
+  sumOfAnswers,
 } from '../../../lib/services/load-windows.ts';
 import { canFallBack } from '../../../lib/services/previous-version.ts';
 import type { OutdatedCheck } from '../../rules/versions/outdated.ts';
 import { type ServicePass, waitsUntil, wakeAt } from '../pass.ts';
 import { isRunning } from '../slots.ts';
+import { HANGING_REASON, hangingRequests } from './hanging-requests.ts';
 import { isCatchingUp, unknownRequests } from './interruptions.ts';
 import { monitorMs } from './update-progress.ts';
 
 const MIN_REQUESTS = 10;
-const FAILING_SHARE = 0.9;
 const WORKING_SHARE = 0.25;
 /** A program may answer with errors while it starts: for this time, or for half of a longer monitor time. */
 const WARM_UP_MS = 5_000;
 const CHECK_PERIOD_MS = 1_000;
 /** The time after the monitor time in which a version whose first requests have failed may get enough for a verdict. */
 const MAX_DOUBT_MS = 60_000;
-
-export function isFailing({ requests, errors }: Answers): boolean {
-  return errors >= requests * FAILING_SHARE;
-}
 
 function isDead(last: Answers): boolean {
   return last.requests >= MIN_REQUESTS && isFailing(last);
@@ -38,21 +36,18 @@ function failureText({ requests, errors }: Answers): string {
   return `failed ${Math.round(errors)} of its last ${requests} requests`;
 }
 
+function hangingText(scope: ServicePass, tasks: readonly Task[]): string | undefined {
+  const hanging = hangingRequests(scope, tasks);
+  if (hanging?.isOverdue !== true || !isDead(hanging)) return undefined;
+  return `left ${hanging.errors} of its ${hanging.requests} requests without an answer`;
+}
+
 function isWorking({ requests, errors }: Answers): boolean {
   return errors <= requests * WORKING_SHARE;
 }
 
-function sumOf(answers: Iterable<Answers>): Answers {
-  const sum = { requests: 0, errors: 0 };
-  for (const { requests, errors } of answers) {
-    sum.requests += requests;
-    sum.errors += errors;
-  }
-  return sum;
-}
-
 function answersWhere({ lastAnswers }: LoadWindow, isCounted: (taskId: string) => boolean): Answers {
-  return sumOf([...(lastAnswers?.values() ?? [])].flat().filter(({ taskId }) => isCounted(taskId)));
+  return sumOfAnswers([...(lastAnswers?.values() ?? [])].flat().filter(({ taskId }) => isCounted(taskId)));
 }
 
 function totalsOf(
@@ -62,7 +57,7 @@ function totalsOf(
 ): Answers {
   const ofVersion = tasks.values().filter((task) => task.specVersion === specVersion);
   const byNode = ofVersion.flatMap((task) => task.byNode).filter(([nodeId]) => isCounted(nodeId));
-  return sumOf(byNode.map(([, answers]) => answers));
+  return sumOfAnswers(byNode.map(([, answers]) => answers));
 }
 
 function lastAnswersOf(window: LoadWindow, tasks: readonly Task[]): Answers {
@@ -152,7 +147,10 @@ export function judgeRequests(scope: ServicePass, isOutdated: OutdatedCheck): st
     if (isDead(last) && isFailing(all) && !isExcused(scope, judged, isOutdated, sinceMs))
       return `the new version ${failureText(last)}`;
   }
-  return undefined;
+  const text = hangingText(scope, warm);
+  if (text === undefined || windowsOf(scope).every((judged) => isExcused(scope, judged, isOutdated, sinceMs)))
+    return undefined;
+  return `the new version ${text}`;
 }
 
 /** Returns the last answers of the tasks, with and without those at lost nodes. */
@@ -164,15 +162,23 @@ function isInDoubt(last: Answers): boolean {
   return last.requests > 0 && last.requests < MIN_REQUESTS && isFailing(last);
 }
 
-/** Reports whether an update whose monitor time ended at `doneAtMs` has to go on for {@link judgeRequests}. */
-export function needsMoreRequests(scope: ServicePass, isOutdated: OutdatedCheck, doneAtMs: number): boolean {
+/** Returns why an update whose monitor time ended at `doneAtMs` has to go on for {@link judgeRequests}. */
+export function reasonForDoubt(
+  scope: ServicePass,
+  isOutdated: OutdatedCheck,
+  doneAtMs: number,
+): string | undefined {
   const { pass, view, service } = scope;
   const { nowMs } = scope.context;
-  if (!isWatchedUpdate(service) || nowMs >= doneAtMs + MAX_DOUBT_MS) return false;
+  if (!isWatchedUpdate(service)) return undefined;
   const started = view.tasksOfService(service.id).filter((task) => !isOutdated(task) && isRunning(task));
-  const doubtful = windowsOf(scope).filter((window) => isInDoubt(lastAnswersOf(window, started)));
+  const isHanging = hangingRequests(scope, started)?.isOverdue === false;
+  const doubtful = windowsOf(scope).filter(
+    (window) => isHanging || (nowMs < doneAtMs + MAX_DOUBT_MS && isInDoubt(lastAnswersOf(window, started))),
+  );
   if (doubtful.length > 0) wakeAt(pass, nowMs + CHECK_PERIOD_MS);
-  return doubtful.some((window) => !isExcused(scope, window, isOutdated, doneAtMs));
+  if (doubtful.every((window) => isExcused(scope, window, isOutdated, doneAtMs))) return undefined;
+  return isHanging ? HANGING_REASON : 'the first requests have failed; waiting for more';
 }
 
 /** Watches a site for its monitor time from `sinceMs` on, without an old version to compare it with. */
@@ -184,10 +190,14 @@ export function judgeNewSite(
   const running = view.tasksOfService(service.id).filter(isRunning);
   const answers = lastAnswersAt(scope, running);
   const untilMs = sinceMs + service.spec.update.monitorMs + (answers.some(isInDoubt) ? MAX_DOUBT_MS : 0);
-  const isWatching = waitsUntil(scope, untilMs) || isCatchingUp(scope, service.createdAtMs, untilMs);
+  const isWatching =
+    waitsUntil(scope, untilMs) ||
+    hangingRequests(scope, running)?.isOverdue === false ||
+    isCatchingUp(scope, service.createdAtMs, untilMs);
   if (isWatching) wakeAt(pass, context.nowMs + CHECK_PERIOD_MS);
   const last = answers.find(isDead);
-  if (last !== undefined) return { isWatching, failure: `it ${failureText(last)}` };
+  const text = last === undefined ? hangingText(scope, running) : failureText(last);
+  if (text !== undefined) return { isWatching, failure: `it ${text}` };
   const missing = isWatching ? undefined : unknownRequests(scope, untilMs);
   if (missing === undefined) return { isWatching };
   return missing.kind === 'wait' ? { isWatching: true } : { isWatching: false, failure: missing.reason };

@@ -14,6 +14,7 @@ import { ingressOf } from '../../../lib/ingress/ingress.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import {
   addCounts,
+  isFailing,
   LOAD_WINDOW_MS,
   requestsSince,
   responseTimeMs,
@@ -60,7 +61,8 @@ import {
   wakeAt,
 } from '../pass.ts';
 import { endedWithin, isRunning } from '../slots.ts';
-import { isFailing, lastAnswersAt } from './failing-requests.ts';
+import { lastAnswersAt } from './failing-requests.ts';
+import { HANGING_REASON, hangingRequests, MAX_HANGING_MS } from './hanging-requests.ts';
 import { CATCH_UP_MS, isCatchingUp, unknownRequests } from './interruptions.ts';
 import { describeFailure, listenWaitMs, monitorMs } from './update-progress.ts';
 
@@ -170,28 +172,37 @@ function judgeStep(scope: ReleasePass): Service {
   const judgement = judgeAnswers(current);
   if (judgement.verdict === 'bad')
     return withdraw(current, { failure: judgement.failure, text: failureText(judgement.failure) ?? '' });
-  // Both versions run meanwhile, and the user can decide, so this wait has no deadline.
-  const unknown =
-    isEnding && isMeasured(release.policy) ? unknownRequests(scope, stepEndMs(scope)) : undefined;
-  return withRelease(service, unknown === undefined ? awaitStep(current) : stored.release, unknown?.reason);
+  const blocker = isEnding && isMeasured(release.policy) ? reasonToWait(scope) : undefined;
+  return withRelease(service, blocker === undefined ? awaitStep(current) : stored.release, blocker);
 }
 
-/** The numbers lack what happened before the first report to this leader, but nodes remember their last answers. */
+function runningNewTasks({ view, service, release }: ReleasePass): readonly Task[] {
+  return view.tasksOfService(service.id).filter((task) => isOfRelease(release, task) && isRunning(task));
+}
+
+/** Both versions run meanwhile, and the user can decide, so the wait for reports has no deadline. */
+function reasonToWait(scope: ReleasePass): string | undefined {
+  if (hangingRequests(scope, runningNewTasks(scope))?.isOverdue === false) return HANGING_REASON;
+  return unknownRequests(scope, stepEndMs(scope))?.reason;
+}
+
+/**
+ * The numbers lack requests that hang. They also lack those before the first report to this leader, of which the nodes
+ * remember the last ones.
+ */
 function judgeAnswers(scope: ReleasePass): Judgement {
-  const { view, service, release } = scope;
-  const { policy, numbers } = release;
+  const { policy, numbers, sinceMs } = scope.release;
   const judgement = judgeNumbers(policy, numbers);
-  if (judgement.verdict !== 'few' || numbers === undefined) return judgement;
-  if (numbers.sinceMs <= Math.max(release.sinceMs, numbers.untilMs - LONGEST_WINDOW_MS)) return judgement;
-  const tasks = view
-    .tasksOfService(service.id)
-    .filter((task) => isOfRelease(release, task) && isRunning(task));
-  const ofLast = lastAnswersAt(scope, tasks)
-    .filter(isFailing)
-    .map(({ requests, errors }) =>
-      judgeNumbers(policy, { requests, errors: Math.round(errors), slow: 0, latencyMs: 0 }),
-    );
-  return ofLast.find(({ verdict }) => verdict === 'bad') ?? judgement;
+  if (judgement.verdict === 'bad' || numbers === undefined) return judgement;
+  const tasks = runningNewTasks(scope);
+  const hasGap = numbers.sinceMs > Math.max(sinceMs, numbers.untilMs - LONGEST_WINDOW_MS);
+  const last = hasGap && judgement.verdict === 'few' ? lastAnswersAt(scope, tasks).filter(isFailing) : [];
+  const hanging = hangingRequests(scope, tasks);
+  const others = [
+    ...last.map(({ requests, errors }) => ({ requests, errors: Math.round(errors), slow: 0, latencyMs: 0 })),
+    ...(hanging?.isOverdue ? [{ ...hanging, slow: hanging.errors, latencyMs: MAX_HANGING_MS }] : []),
+  ];
+  return others.map((one) => judgeNumbers(policy, one)).find(({ verdict }) => verdict === 'bad') ?? judgement;
 }
 
 function withCurrentNumbers(scope: ReleasePass): ReleasePass {

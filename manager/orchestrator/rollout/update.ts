@@ -49,7 +49,7 @@ import {
   slotPhase,
   withListening,
 } from '../slots.ts';
-import { judgeRequests, needsMoreRequests } from './failing-requests.ts';
+import { judgeRequests, reasonForDoubt } from './failing-requests.ts';
 import { countLateStarts, judgeReach, replaceOldTasks } from './handover.ts';
 import { beginRelease } from './releases.ts';
 import { startsBeside } from './succession.ts';
@@ -371,8 +371,9 @@ function finish(scope: ServicePass, progress: readonly SlotProgress[], isOutdate
     else showProgress(pass, service, missing.reason);
     return;
   }
-  if (needsMoreRequests(scope, isOutdated, doneAtMs)) {
-    showProgress(pass, service, 'the first requests have failed; waiting for more');
+  const doubt = reasonForDoubt(scope, isOutdated, doneAtMs);
+  if (doubt !== undefined) {
+    showProgress(pass, service, doubt);
     return;
   }
   const state = kind === 'rollback' ? 'rollback_completed' : 'completed';

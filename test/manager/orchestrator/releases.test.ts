@@ -384,6 +384,24 @@ describe('the analysis of a canary release', () => {
     assert.equal(stateAfter(0, 10, 10, { countedSinceMs: START, keepMs: 3_600_000 }), 'finishing', 'too old');
   });
 
+  for (const policy of [CANARY, { ...BLUE_GREEN, keepMs: 20_000 }]) {
+    it(`rolls back a ${policy.kind} version whose visitors have left without an answer`, () => {
+      const store = routed(policy);
+      if (policy !== CANARY) advance(store, 5_000);
+      const { state } = webOf(store).release ?? {};
+      const taskId = store.view.tasksOfService('web').find(({ specVersion }) => specVersion === 2)?.id ?? '';
+      const window = loadsOf({ requests: 100 }, START).get('web') ?? assert.fail();
+      const sent = [{ taskId, requests: 100, errors: 100, hangingSinceMs: store.nowMs + 10_000 }];
+      const nodes = new Map([['n1', { receivedAtMs: Number.MAX_SAFE_INTEGER, sinceMs: START, sent }]]);
+      const loads = new Map([['web', { ...window, nodes }]]);
+      analyze(store, 60_000, loads);
+      assert.equal(webOf(store).release?.state, state);
+      assert.match(webOf(store).updateStatus?.message ?? '', /have no answer yet$/);
+      analyze(store, 10_000, loads);
+      assert.equal(webOf(store).release?.failure?.cause, 'success-rate');
+    });
+  }
+
   it('waits for a full period of measurements after a change of the leader', () => {
     const store = routed();
     const withoutErrors = { requests: 1_000 };

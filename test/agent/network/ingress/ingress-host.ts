@@ -74,9 +74,9 @@ async function openRequests(service: string, host: string): Promise<ReadonlyMap<
   const call = requestHttp({ host: '127.0.0.1', path: '/held', agent: false, headers: { host } });
   call.on('error', () => undefined).end();
   await arrived;
-  const open = await ingress.openRequestsByTask(new Set([service]));
+  const tasks = await ingress.activityOfServices(new Set([service]));
   call.destroy();
-  return open;
+  return new Map([...tasks].map(([name, { open }]) => [name, open]));
 }
 
 /** Answers like a login service: the cookie `user` names who is logged in. */

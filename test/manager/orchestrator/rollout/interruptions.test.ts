@@ -219,6 +219,39 @@ describe('an update of a site', () => {
     });
   }
 
+  describe('whose requests have no answer', () => {
+    const sent = (count: number, answered = 0, oldErrors = 0): Load => {
+      const requests = { requests: 0, errors: 0, open: 0, responseTimes: [], sent: count, answered };
+      return { ...failed(0, oldErrors), tasks: [{ taskId: 'on-n1', requests }] };
+    };
+    const stateAfter = (seconds: number, atFirst: Load, atLast = atFirst) =>
+      stateAt(seconds, {}, [['n2', 2, atFirst], ['n2', seconds, atLast], ...from('n1', seconds)]);
+
+    it('waits for a minute, and then fails', () => {
+      const states = [5, 61, 62].map((seconds) => stateAfter(seconds, sent(1), sent(50, 2)));
+      assert.deepEqual(states, ['updating', 'updating', 'paused']);
+    });
+
+    it('ends once they have one, as long polls do', () => {
+      assert.equal(stateAfter(30, sent(50), sent(100, 50)), 'completed');
+    });
+
+    it('does not fail by a few', () => {
+      assert.deepEqual([stateAfter(61, sent(9)), stateAfter(62, sent(9))], ['updating', 'completed']);
+    });
+
+    it('is excused by an old version that fails too', () => {
+      assert.deepEqual(
+        [5, 62].map((seconds) => stateAfter(seconds, sent(50, 0, 10))),
+        ['completed', 'completed'],
+      );
+    });
+
+    it('does not fail by those that were under way when their node was lost', () => {
+      assert.equal(stateAt(70, n2IsLost, [['n2', 2, sent(50)], ...from('n1', 70)]), 'completed');
+    });
+  });
+
   it('waits for a node whose disk has failed', () => {
     const nodes = [node('n1'), node('n2', { diskFault: { kind: 'full', sinceMs: 0 } })];
     assert.equal(stateAt(5, { nodes }, from('n1', 4)), 'updating');

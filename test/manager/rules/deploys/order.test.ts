@@ -394,6 +394,28 @@ describe('a deploy', () => {
     });
   }
 
+  it('returns from a renamed site that answers no request', async () => {
+    const app = openApplication();
+    const site = {
+      'x-ingress': { domains: ['shop.test:80'] },
+      deploy: { update_config: { monitor: '40s' } },
+    };
+    await app.deploy({ services: { old: { image: 'old:1', ...site } } });
+    const { id } = await app.deploy({ services: { next: { image: 'next:1', ...site } } }, { prune: true });
+    const requests = { requests: 0, errors: 0, open: 20, responseTimes: [], sent: 20, answered: 0 };
+    app.ask((view, context) => {
+      const recorder = createLoadRecorder();
+      const services = recorder.services(view, context.nowMs).map((serviceId) => ({
+        serviceId,
+        tasks: view.tasksOfService(serviceId).map((task) => ({ taskId: task.id, requests })),
+      }));
+      recorder.record(view, 'n1', { sampledAtMs: 0, services }, context.nowMs - 60_000);
+      return { ...decideDeploys(view, { ...context, loads: recorder.windows }), result: undefined };
+    });
+    assert.match(app.view.deploys.get(id)?.message ?? '', /app_next: it left 20 of its 20 requests without/);
+    assert.deepEqual(app.running(), ['old:1']);
+  });
+
   it('prunes at once a service whose volume another one gets', async () => {
     const app = openApplication();
     const volumes = ['/srv/data:/data'];
