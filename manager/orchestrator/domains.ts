@@ -20,7 +20,7 @@ import { exposedPortsOf } from '../../lib/services/exposed-ports.ts';
 import { ownProxies } from '../../lib/services/own-proxies.ts';
 import { stackOf } from '../../lib/text/labels.ts';
 import { withoutRefused } from '../rules/check/refused-decisions.ts';
-import { successionAtMs } from '../rules/deploys/standing.ts';
+import { succeedingSites, successionAtMs } from '../rules/deploys/standing.ts';
 import { sitesNeeding } from '../rules/stacks/stack-domains.ts';
 import { areObjectsArriving } from '../rules/swarm/recovery.ts';
 import { revisionChanges } from '../rules/versions/service-revisions.ts';
@@ -40,6 +40,7 @@ import {
   waitsUntil,
   wakeAt,
 } from './pass.ts';
+import { judgeNewSite } from './rollout/failing-requests.ts';
 
 /**
  * Finishes the moves of domains, removes pruned services whose domains have moved, and gives domains without a port
@@ -189,11 +190,27 @@ function takesFrom({ spec }: Service, { id }: Service): boolean {
   return movingRoutes(spec).some(({ move }) => move?.fromServiceId === id && move.untilMs !== GIVEN_UP);
 }
 
+/** Reports whether a site that got the domains of a pruned service has yet to pass the watch of its deploy. */
+function mayHaveToReturn(servicePass: ServicePass): boolean {
+  const { view, service } = servicePass;
+  const deploy = view.deploysBy.ofService(service.id).at(-1);
+  const addresses = service.handedAddresses?.items ?? [];
+  return (deploy === undefined ? [] : succeedingSites(view, deploy)).some((site) => {
+    if (!addresses.some((address) => holds(site, address))) return false;
+    const { isWatching, failure } = judgeNewSite(
+      { ...servicePass, service: site },
+      successionAtMs(view, site),
+    );
+    return isWatching || failure !== undefined;
+  });
+}
+
 function decidePruned(servicePass: ServicePass, untilMs: number): void {
   const { pass, view, service } = servicePass;
   const isNeeded = () => sitesNeeding(view, service).length > 0;
   if (service.leavesAtMs !== undefined) {
-    if (hasLingered(servicePass, service.leavesAtMs) && !isNeeded()) remove(pass, service);
+    if (hasLingered(servicePass, service.leavesAtMs) && !isNeeded() && !mayHaveToReturn(servicePass))
+      remove(pass, service);
     return;
   }
   const isWaiting = untilMs !== GIVEN_UP;

@@ -93,11 +93,11 @@ function takersOf(
 function obstacleOf(
   view: StoreView,
   deployed: readonly DeployedPart[],
-  { takers }: DeployPart,
+  { id, takers }: DeployPart,
   spec: ServiceSpec,
 ): string | undefined {
   // While it was gone, a deployer could change its files and images.
-  const special = takers?.hasTurn ? undefined : wayToHost(view, spec.task);
+  const special = takers?.hasTurn || view.services.has(id) ? undefined : wayToHost(view, spec.task);
   if (special !== undefined) return `it has ${special}`;
   for (const { name, hasBegun, record, spec: current } of deployed) {
     if (!hasBegun || record === undefined) continue;

@@ -51,7 +51,13 @@ it('a renamed service opens a path when its deploy succeeds', async () => {
     { services: { next: { image: 'next:1', deploy, ...own(at('a.test'), at('a.test/x')) } } },
     { prune: true },
   );
-  assert.deepEqual([app.running(), sitesIn(app.view)], [['next:1'], ['a.test', 'a.test/x ann']]);
+  assert.deepEqual(
+    [app.running(), sitesIn(app.view)],
+    [
+      ['next:1', 'old:1'],
+      ['a.test', 'a.test/x ann'],
+    ],
+  );
   app.wait();
   assert.deepEqual([sitesIn(app.view), app.view.cluster?.closedPaths], [['a.test', 'a.test/x'], undefined]);
 });

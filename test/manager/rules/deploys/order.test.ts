@@ -371,6 +371,7 @@ describe('a deploy', () => {
       const site = {
         'x-ingress': { domains: ['shop.test:80'] },
         deploy: { update_config: { monitor: '40s' } },
+        volumes: ['/etc/shop:/etc/shop:ro'],
       };
       await app.deploy({ services: { old: { image: 'old:1', ...site } } });
       const { id } = await app.deploy(
@@ -390,6 +391,7 @@ describe('a deploy', () => {
       });
       assert.match(app.view.deploys.get(id)?.message ?? '', /app_next: it failed 10 of its last 10 requests/);
       assert.deepEqual(app.running(), ['old:1']);
+      assert.deepEqual(app.starts, ['old:1', 'next:1'], 'the old task has never stopped');
       assert.deepEqual(await app.plan({ services: { old: { image: 'old:1', ...site } } }), []);
     });
   }
