@@ -201,7 +201,7 @@ function mayHaveToReturn(servicePass: ServicePass): boolean {
       { ...servicePass, service: site },
       successionAtMs(view, site),
     );
-    return isWatching || failure !== undefined;
+    return !mayTakeOver(servicePass, site) || isWatching || failure !== undefined;
   });
 }
 

@@ -3,9 +3,7 @@ import { describe, it } from 'node:test';
 import type { Node, Task } from '../../../../lib/domain/objects.ts';
 import { versionsText } from '../../../../lib/services/deploy-results.ts';
 import { filesOfTask } from '../../../../lib/services/file-versions.ts';
-import { createLoadRecorder } from '../../../../manager/dispatcher/core/load-recorder.ts';
 import { findProblems } from '../../../../manager/operations/alerts/core/problems.ts';
-import { decideDeploys } from '../../../../manager/orchestrator/deploys.ts';
 import { reportDeploy } from '../../../../manager/rules/deploys/history.ts';
 import { withWaitingReason } from '../../../../manager/rules/services/dependency-rules.ts';
 import { updateServiceRule } from '../../../../manager/rules/services/service-rules.ts';
@@ -364,59 +362,6 @@ describe('a deploy', () => {
       assert.deepEqual([app.view.deploys.get(id)?.state, app.running()], ['succeeded', ['next:1']]);
     });
   }
-
-  for (const [how, options] of Object.entries({ 'with a rollback': OR_BACK, 'by itself': {} })) {
-    it(`returns ${how} from a renamed site that fails its requests`, async () => {
-      const app = openApplication();
-      const site = {
-        'x-ingress': { domains: ['shop.test:80'] },
-        deploy: { update_config: { monitor: '40s' } },
-        volumes: ['/etc/shop:/etc/shop:ro'],
-      };
-      await app.deploy({ services: { old: { image: 'old:1', ...site } } });
-      const { id } = await app.deploy(
-        { services: { next: { image: 'next:1', ...site } } },
-        { prune: true, ...options },
-      );
-      app.ask((view, context) => {
-        const recorder = createLoadRecorder();
-        const services = recorder.services(view, context.nowMs).map((serviceId) => {
-          const items = view
-            .tasksOfService(serviceId)
-            .map((task) => ({ taskId: task.id, requests: 10, errors: 10 }));
-          return { serviceId, tasks: [], lastAnswers: { items } };
-        });
-        recorder.record(view, 'n1', { sampledAtMs: context.nowMs, services }, context.nowMs);
-        return { ...decideDeploys(view, { ...context, loads: recorder.windows }), result: undefined };
-      });
-      assert.match(app.view.deploys.get(id)?.message ?? '', /app_next: it failed 10 of its last 10 requests/);
-      assert.deepEqual(app.running(), ['old:1']);
-      assert.deepEqual(app.starts, ['old:1', 'next:1'], 'the old task has never stopped');
-      assert.deepEqual(await app.plan({ services: { old: { image: 'old:1', ...site } } }), []);
-    });
-  }
-
-  it('returns from a renamed site that answers no request', async () => {
-    const app = openApplication();
-    const site = {
-      'x-ingress': { domains: ['shop.test:80'] },
-      deploy: { update_config: { monitor: '40s' } },
-    };
-    await app.deploy({ services: { old: { image: 'old:1', ...site } } });
-    const { id } = await app.deploy({ services: { next: { image: 'next:1', ...site } } }, { prune: true });
-    const requests = { requests: 0, errors: 0, open: 20, responseTimes: [], sent: 20, answered: 0 };
-    app.ask((view, context) => {
-      const recorder = createLoadRecorder();
-      const services = recorder.services(view, context.nowMs).map((serviceId) => ({
-        serviceId,
-        tasks: view.tasksOfService(serviceId).map((task) => ({ taskId: task.id, requests })),
-      }));
-      recorder.record(view, 'n1', { sampledAtMs: 0, services }, context.nowMs - 60_000);
-      return { ...decideDeploys(view, { ...context, loads: recorder.windows }), result: undefined };
-    });
-    assert.match(app.view.deploys.get(id)?.message ?? '', /app_next: it left 20 of its 20 requests without/);
-    assert.deepEqual(app.running(), ['old:1']);
-  });
 
   it('prunes at once a service whose volume another one gets', async () => {
     const app = openApplication();

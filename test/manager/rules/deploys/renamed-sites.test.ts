@@ -1,0 +1,74 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { createLoadRecorder } from '../../../../manager/dispatcher/core/load-recorder.ts';
+import { decideDeploys } from '../../../../manager/orchestrator/deploys.ts';
+import { OR_BACK, openApplication } from './application.ts';
+
+describe('a deploy', () => {
+  for (const [how, options] of Object.entries({ 'with a rollback': OR_BACK, 'by itself': {} })) {
+    it(`returns ${how} from a renamed site that fails its requests`, async () => {
+      const app = openApplication();
+      const site = {
+        'x-ingress': { domains: ['shop.test:80'] },
+        deploy: { update_config: { monitor: '40s' } },
+        volumes: ['/etc/shop:/etc/shop:ro'],
+      };
+      await app.deploy({ services: { old: { image: 'old:1', ...site } } });
+      const { id } = await app.deploy(
+        { services: { next: { image: 'next:1', ...site } } },
+        { prune: true, ...options },
+      );
+      app.ask((view, context) => {
+        const recorder = createLoadRecorder();
+        const services = recorder.services(view, context.nowMs).map((serviceId) => {
+          const items = view
+            .tasksOfService(serviceId)
+            .map((task) => ({ taskId: task.id, requests: 10, errors: 10 }));
+          return { serviceId, tasks: [], lastAnswers: { items } };
+        });
+        recorder.record(view, 'n1', { sampledAtMs: context.nowMs, services }, context.nowMs);
+        return { ...decideDeploys(view, { ...context, loads: recorder.windows }), result: undefined };
+      });
+      assert.match(app.view.deploys.get(id)?.message ?? '', /app_next: it failed 10 of its last 10 requests/);
+      assert.deepEqual(app.running(), ['old:1']);
+      assert.deepEqual(app.starts, ['old:1', 'next:1'], 'the old task has never stopped');
+      assert.deepEqual(await app.plan({ services: { old: { image: 'old:1', ...site } } }), []);
+    });
+  }
+
+  it('keeps a renamed site whose successor crashes after the switch', async () => {
+    const app = openApplication();
+    const site = {
+      'x-ingress': { domains: ['shop.test:80'] },
+      deploy: { update_config: { monitor: '40s' } },
+      volumes: ['/etc/shop:/etc/shop:ro'],
+    };
+    await app.deploy({ services: { old: { image: 'old:1', ...site } } });
+    await app.deploy({ services: { next: { image: 'next:1', ...site } } }, { prune: true });
+    assert.ok(app.service('old').leavesAtMs);
+    app.endTask('next', 'FAILED');
+    assert.ok(app.running().includes('old:1'));
+  });
+
+  it('returns from a renamed site that answers no request', async () => {
+    const app = openApplication();
+    const site = {
+      'x-ingress': { domains: ['shop.test:80'] },
+      deploy: { update_config: { monitor: '40s' } },
+    };
+    await app.deploy({ services: { old: { image: 'old:1', ...site } } });
+    const { id } = await app.deploy({ services: { next: { image: 'next:1', ...site } } }, { prune: true });
+    const requests = { requests: 0, errors: 0, open: 20, responseTimes: [], sent: 20, answered: 0 };
+    app.ask((view, context) => {
+      const recorder = createLoadRecorder();
+      const services = recorder.services(view, context.nowMs).map((serviceId) => ({
+        serviceId,
+        tasks: view.tasksOfService(serviceId).map((task) => ({ taskId: task.id, requests })),
+      }));
+      recorder.record(view, 'n1', { sampledAtMs: 0, services }, context.nowMs - 60_000);
+      return { ...decideDeploys(view, { ...context, loads: recorder.windows }), result: undefined };
+    });
+    assert.match(app.view.deploys.get(id)?.message ?? '', /app_next: it left its last 20 requests without/);
+    assert.deepEqual(app.running(), ['old:1']);
+  });
+});
