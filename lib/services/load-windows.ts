@@ -29,15 +29,6 @@ export function isFailing({ requests, errors }: Answers): boolean {
   return errors >= requests * FAILING_SHARE;
 }
 
-export function sumOfAnswers(answers: Iterable<Answers>): Answers {
-  const sum = { requests: 0, errors: 0 };
-  for (const { requests, errors } of answers) {
-    sum.requests += requests;
-    sum.errors += errors;
-  }
-  return sum;
-}
-
 /** The number of requests for which a node keeps the {@link LastAnswers} of a task. */
 export const REMEMBERED_ANSWERS = 10;
 
@@ -46,11 +37,20 @@ export interface LastAnswers extends Answers {
   readonly taskId: string;
 }
 
-/** All requests that the HAProxy of one node has sent to a task. The errors are those without an answer so far. */
-export interface SentRequests extends Answers {
+/** The number of requests without an answer that it takes to fail a version. */
+export const MIN_HANGING_REQUESTS = 10;
+
+/** What the HAProxy of one node has sent to a task. Times are those of the reports, by the clock of the leader. */
+export interface SentRequests {
   readonly taskId: string;
-  /** Since when nearly all are without one, by the clock of the leader. */
-  readonly hangingSinceMs?: number;
+  readonly sent: number;
+  readonly answered: number;
+  readonly lastSentAtMs: number;
+  readonly lastAnswerAtMs: number | undefined;
+  /** The number of requests since the last answer. */
+  readonly unanswered: number;
+  /** The times of the first {@link MIN_HANGING_REQUESTS} of them. */
+  readonly unansweredAtMs: readonly number[];
 }
 
 export interface NodeWindow {

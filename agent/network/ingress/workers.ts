@@ -141,7 +141,7 @@ export function connectWorkers(socketPath: string): Workers {
         const servers = cachedStates.get(pid)?.servers ?? parseServers(await ask(pid, 'show backend'), '');
         return [...servers.keys()].filter(isWanted).map((backend) => `${backend} 4 -1`);
       });
-      return activityOf(rows);
+      return activityOf(rows.map(withoutRetries));
     },
     async activity() {
       const pid = (await processes())?.current;
@@ -149,6 +149,11 @@ export function connectWorkers(socketPath: string): Workers {
     },
     reload: async (timeoutMs) => void (await askHaproxy(socketPath, 'reload\n', timeoutMs)),
   };
+}
+
+/** HAProxy counts each attempt to connect as a session. */
+function withoutRetries(row: StatisticsRow): StatisticsRow {
+  return { ...row, stot: String(Math.max(0, Number(row.stot) - Number(row.wretr) - Number(row.wredis))) };
 }
 
 async function readActivity(ask: (...commands: readonly string[]) => Promise<string>) {

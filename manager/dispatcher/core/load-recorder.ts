@@ -3,13 +3,13 @@ import type { Task } from '../../../lib/domain/objects.ts';
 import {
   type Answers,
   addCounts,
-  isFailing,
   LATE_REPORT_MS,
   type LastAnswers,
   LOAD_WINDOW_MS,
   type LoadSample,
   type LoadWindow,
   type LoadWindows,
+  MIN_HANGING_REQUESTS,
   NO_REQUESTS,
   type NodeWindow,
   needsLoad,
@@ -180,12 +180,27 @@ function sentRequestsAfter(
   { tasks }: ServiceLoad,
   nowMs: number,
 ): readonly SentRequests[] {
-  const timesMs = new Map(before.map(({ taskId, hangingSinceMs }) => [taskId, hangingSinceMs]));
-  return tasks.flatMap(({ taskId, requests }) => {
+  const known = new Map(before.map((counts) => [counts.taskId, counts]));
+  return tasks.flatMap(({ taskId, requests }): SentRequests[] => {
     const { sent = 0, answered = 0 } = requests ?? {};
     if (sent === 0) return [];
-    const counts = { taskId, requests: sent, errors: Math.max(0, sent - answered) };
-    return isFailing(counts) ? { ...counts, hangingSinceMs: timesMs.get(taskId) ?? nowMs } : counts;
+    const none = {
+      taskId,
+      sent,
+      answered,
+      lastSentAtMs: nowMs,
+      lastAnswerAtMs: undefined,
+      unanswered: 0,
+      unansweredAtMs: [],
+    };
+    const last = known.get(taskId) ?? { ...none, sent: 0, answered: 0 };
+    // The counts also fall, when an old worker of HAProxy ends.
+    if (answered !== last.answered && answered > 0) return [{ ...none, lastAnswerAtMs: nowMs }];
+    const unanswered = last.unanswered + Math.max(0, sent - last.sent);
+    const length = Math.min(unanswered, MIN_HANGING_REQUESTS);
+    const unansweredAtMs = Array.from({ length }, (_, index) => last.unansweredAtMs[index] ?? nowMs);
+    const lastSentAtMs = sent > last.sent ? nowMs : last.lastSentAtMs;
+    return [{ ...last, sent, answered, lastSentAtMs, unanswered, unansweredAtMs }];
   });
 }
 

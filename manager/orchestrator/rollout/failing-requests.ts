@@ -10,7 +10,6 @@ import {
   isWatchedUpdate,
   type LoadWindow,
   requestsSince,
-  sumOfAnswers,
 } from '../../../lib/services/load-windows.ts';
 import { canFallBack } from '../../../lib/services/previous-version.ts';
 import type { OutdatedCheck } from '../../rules/versions/outdated.ts';
@@ -38,16 +37,24 @@ function failureText({ requests, errors }: Answers): string {
 
 function hangingText(scope: ServicePass, tasks: readonly Task[]): string | undefined {
   const hanging = hangingRequests(scope, tasks);
-  if (hanging?.isOverdue !== true || !isDead(hanging)) return undefined;
-  return `left ${hanging.errors} of its ${hanging.requests} requests without an answer`;
+  return hanging?.isOverdue ? `left its last ${hanging.count} requests without an answer` : undefined;
 }
 
 function isWorking({ requests, errors }: Answers): boolean {
   return errors <= requests * WORKING_SHARE;
 }
 
+function sumOf(answers: Iterable<Answers>): Answers {
+  const sum = { requests: 0, errors: 0 };
+  for (const { requests, errors } of answers) {
+    sum.requests += requests;
+    sum.errors += errors;
+  }
+  return sum;
+}
+
 function answersWhere({ lastAnswers }: LoadWindow, isCounted: (taskId: string) => boolean): Answers {
-  return sumOfAnswers([...(lastAnswers?.values() ?? [])].flat().filter(({ taskId }) => isCounted(taskId)));
+  return sumOf([...(lastAnswers?.values() ?? [])].flat().filter(({ taskId }) => isCounted(taskId)));
 }
 
 function totalsOf(
@@ -57,7 +64,7 @@ function totalsOf(
 ): Answers {
   const ofVersion = tasks.values().filter((task) => task.specVersion === specVersion);
   const byNode = ofVersion.flatMap((task) => task.byNode).filter(([nodeId]) => isCounted(nodeId));
-  return sumOfAnswers(byNode.map(([, answers]) => answers));
+  return sumOf(byNode.map(([, answers]) => answers));
 }
 
 function lastAnswersOf(window: LoadWindow, tasks: readonly Task[]): Answers {

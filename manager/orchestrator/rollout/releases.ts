@@ -197,10 +197,10 @@ function judgeAnswers(scope: ReleasePass): Judgement {
   const tasks = runningNewTasks(scope);
   const hasGap = numbers.sinceMs > Math.max(sinceMs, numbers.untilMs - LONGEST_WINDOW_MS);
   const last = hasGap && judgement.verdict === 'few' ? lastAnswersAt(scope, tasks).filter(isFailing) : [];
-  const hanging = hangingRequests(scope, tasks);
+  const { count = 0, isOverdue = false } = hangingRequests(scope, tasks) ?? {};
   const others = [
     ...last.map(({ requests, errors }) => ({ requests, errors: Math.round(errors), slow: 0, latencyMs: 0 })),
-    ...(hanging?.isOverdue ? [{ ...hanging, slow: hanging.errors, latencyMs: MAX_HANGING_MS }] : []),
+    ...(isOverdue ? [{ requests: count, errors: count, slow: count, latencyMs: MAX_HANGING_MS }] : []),
   ];
   return others.map((one) => judgeNumbers(policy, one)).find(({ verdict }) => verdict === 'bad') ?? judgement;
 }

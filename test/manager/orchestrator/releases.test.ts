@@ -391,7 +391,18 @@ describe('the analysis of a canary release', () => {
       const { state } = webOf(store).release ?? {};
       const taskId = store.view.tasksOfService('web').find(({ specVersion }) => specVersion === 2)?.id ?? '';
       const window = loadsOf({ requests: 100 }, START).get('web') ?? assert.fail();
-      const sent = [{ taskId, requests: 100, errors: 100, hangingSinceMs: store.nowMs + 10_000 }];
+      const unansweredAtMs = Array(10).fill(store.nowMs + 10_000);
+      const sent = [
+        {
+          taskId,
+          sent: 100,
+          answered: 0,
+          lastSentAtMs: START,
+          lastAnswerAtMs: undefined,
+          unanswered: 100,
+          unansweredAtMs,
+        },
+      ];
       const nodes = new Map([['n1', { receivedAtMs: Number.MAX_SAFE_INTEGER, sinceMs: START, sent }]]);
       const loads = new Map([['web', { ...window, nodes }]]);
       analyze(store, 60_000, loads);

@@ -228,8 +228,47 @@ describe('an update of a site', () => {
       stateAt(seconds, {}, [['n2', 2, atFirst], ['n2', seconds, atLast], ...from('n1', seconds)]);
 
     it('waits for a minute, and then fails', () => {
-      const states = [5, 61, 62].map((seconds) => stateAfter(seconds, sent(1), sent(50, 2)));
+      const states = [5, 61, 62].map((seconds) => stateAfter(seconds, sent(10), sent(50)));
       assert.deepEqual(states, ['updating', 'updating', 'paused']);
+    });
+
+    it('counts that minute from the tenth', () => {
+      assert.equal(stateAfter(70, sent(1), sent(10)), 'updating');
+    });
+
+    it('also if the first ones had one', () => {
+      const stateWith = (seconds: number, count: number) =>
+        stateAt(seconds, {}, [
+          ['n2', 1, sent(30, 30)],
+          ['n2', 2, sent(count, 30)],
+          ['n2', seconds, sent(count, 30)],
+          ...from('n1', seconds),
+        ]);
+      assert.deepEqual(
+        [stateWith(5, 39), stateWith(5, 40), stateWith(62, 40)],
+        ['completed', 'updating', 'paused'],
+      );
+    });
+
+    it('at one node passes by the answers at another', () => {
+      assert.equal(
+        stateAt(62, {}, [
+          ['n2', 2, sent(50)],
+          ['n2', 62, sent(50)],
+          ['n1', 62, sent(50, 50)],
+        ]),
+        'completed',
+      );
+    });
+
+    it('at one node passes by a later answer at another', () => {
+      const reports = [
+        ['n2', 2, sent(50)],
+        ['n1', 3, sent(1, 1)],
+        ['n2', 9, sent(50)],
+        ['n1', 9, sent(1, 1)],
+      ] as const;
+      assert.equal(stateAt(9, {}, reports), 'completed');
     });
 
     it('ends once they have one, as long polls do', () => {
