@@ -40,17 +40,20 @@ export interface LastAnswers extends Answers {
 /** The number of requests without an answer that it takes to fail a version. */
 export const MIN_HANGING_REQUESTS = 10;
 
-/** What the HAProxy of one node has sent to a task. Times are those of the reports, by the clock of the leader. */
+/** The requests that one node has sent to one task. */
 export interface SentRequests {
+  readonly nodeId: string;
   readonly taskId: string;
-  readonly sent: number;
-  readonly answered: number;
-  readonly lastSentAtMs: number;
-  readonly lastAnswerAtMs: number | undefined;
-  /** The number of requests since the last answer. */
-  readonly unanswered: number;
-  /** The times of the first {@link MIN_HANGING_REQUESTS} of them. */
-  readonly unansweredAtMs: readonly number[];
+  readonly count: number;
+  /** When the first {@link MIN_HANGING_REQUESTS} of them were reported. */
+  readonly timesMs: readonly number[];
+}
+
+/** The latest requests to a version, of which nearly all have no answer. The errors are those without one. */
+export interface Backlog extends Answers {
+  /** Whether the version has answered earlier requests. */
+  readonly hasWorked: boolean;
+  readonly sent: ReadonlyMap<string, SentRequests>;
 }
 
 export interface NodeWindow {
@@ -58,7 +61,6 @@ export interface NodeWindow {
   readonly receivedAtMs: number;
   /** The time from which the requests at this node are counted. */
   readonly sinceMs: number;
-  readonly sent?: readonly SentRequests[];
 }
 
 /** The cumulative request counts of a task at one time, since the leader began to count. */
@@ -105,6 +107,8 @@ export interface LoadWindow {
   readonly tasks: ReadonlyMap<string, TaskWindow>;
   /** By the ID of the node. */
   readonly lastAnswers?: ReadonlyMap<string, readonly LastAnswers[]>;
+  /** By the version of the service. */
+  readonly backlogs?: ReadonlyMap<number, Backlog>;
   /** One for each second, oldest first. */
   readonly samples: readonly LoadSample[];
 }

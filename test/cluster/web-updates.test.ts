@@ -101,7 +101,7 @@ describe('the update of a site', { skip, concurrency: true }, () => {
       const { stdout } = await execInHost(cluster.name, 'h1', [...curl, 'http://127.0.0.1/?[1-15]']);
       return stdout === '000'.repeat(15) ? '' : stdout;
     });
-    assert.match(await update, /rolled back: the new version left its last \d+ requests without an answer/);
+    assert.match(await update, /rolled back: the new version left \d+ requests without an answer/);
     await awaitServed('hangs');
   });
 

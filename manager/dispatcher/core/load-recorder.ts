@@ -3,6 +3,8 @@ import type { Task } from '../../../lib/domain/objects.ts';
 import {
   type Answers,
   addCounts,
+  type Backlog,
+  isFailing,
   LATE_REPORT_MS,
   type LastAnswers,
   LOAD_WINDOW_MS,
@@ -49,7 +51,8 @@ export interface LoadRecorder {
 /** The last report of a node about a service, with the values calculated from it. */
 interface NodeReport extends NodeWindow {
   receivedAtMs: number;
-  sent: readonly SentRequests[];
+  /** What HAProxy has counted, by the ID of the task. */
+  readonly totals: Map<string, { readonly sent: number; readonly answered: number }>;
   countedForMs: number;
   requests: Map<string, RequestCounts>;
   open: number;
@@ -71,6 +74,12 @@ interface TaskRecord extends TaskWindow {
   readonly byNode: Map<string, RequestCounts>;
 }
 
+interface BacklogRecord extends Backlog {
+  requests: number;
+  errors: number;
+  readonly sent: Map<string, SentRequests>;
+}
+
 interface ServiceRecord extends LoadWindow {
   readonly requestedAtMs: number;
   readonly nodes: Map<string, NodeReport>;
@@ -79,6 +88,7 @@ interface ServiceRecord extends LoadWindow {
   silentNodes: readonly string[];
   readonly tasks: Map<string, TaskRecord>;
   readonly lastAnswers: Map<string, readonly LastAnswers[]>;
+  readonly backlogs: Map<number, BacklogRecord>;
   readonly samples: LoadSample[];
 }
 
@@ -122,6 +132,7 @@ function newWindow(nowMs: number): ServiceRecord {
     silentNodes: [],
     tasks: new Map(),
     lastAnswers: new Map(),
+    backlogs: new Map(),
     samples: [],
   };
 }
@@ -171,37 +182,42 @@ function recordService(
   const answers =
     load.lastAnswers?.items ?? [...estimated.values()].filter(({ taskId }) => view.tasks.has(taskId));
   window.lastAnswers.set(nodeId, answers);
-  report.sent = sentRequestsAfter(report.sent, load, nowMs);
+  recordBacklogs(window, view, source, report, load);
   recordRates(report, sampledAtMs, load);
 }
 
-function sentRequestsAfter(
-  before: readonly SentRequests[],
+/** Adds the new requests of a report to the backlogs of their versions, and ends those that got enough answers. */
+function recordBacklogs(
+  { backlogs }: ServiceRecord,
+  view: StoreView,
+  { nodeId, nowMs }: ReportSource,
+  { totals }: NodeReport,
   { tasks }: ServiceLoad,
-  nowMs: number,
-): readonly SentRequests[] {
-  const known = new Map(before.map((counts) => [counts.taskId, counts]));
-  return tasks.flatMap(({ taskId, requests }): SentRequests[] => {
-    const { sent = 0, answered = 0 } = requests ?? {};
-    if (sent === 0) return [];
-    const none = {
-      taskId,
-      sent,
-      answered,
-      lastSentAtMs: nowMs,
-      lastAnswerAtMs: undefined,
-      unanswered: 0,
-      unansweredAtMs: [],
-    };
-    const last = known.get(taskId) ?? { ...none, sent: 0, answered: 0 };
-    // The counts also fall, when an old worker of HAProxy ends.
-    if (answered !== last.answered && answered > 0) return [{ ...none, lastAnswerAtMs: nowMs }];
-    const unanswered = last.unanswered + Math.max(0, sent - last.sent);
-    const length = Math.min(unanswered, MIN_HANGING_REQUESTS);
-    const unansweredAtMs = Array.from({ length }, (_, index) => last.unansweredAtMs[index] ?? nowMs);
-    const lastSentAtMs = sent > last.sent ? nowMs : last.lastSentAtMs;
-    return [{ ...last, sent, answered, lastSentAtMs, unanswered, unansweredAtMs }];
-  });
+): void {
+  for (const { taskId, requests } of tasks) {
+    const { sent, answered = 0 } = requests ?? {};
+    const task = view.tasks.get(taskId);
+    if (sent === undefined || task === undefined) continue;
+    // The totals fall when an old worker of HAProxy ends.
+    const before = totals.get(taskId) ?? { sent: 0, answered: 0 };
+    const [added, answers] = [Math.max(0, sent - before.sent), Math.max(0, answered - before.answered)];
+    totals.set(taskId, { sent, answered });
+    const backlog = backlogs.getOrInsertComputed(task.specVersion, () => newBacklog(false));
+    backlog.requests += added;
+    backlog.errors += added - answers;
+    const key = `${nodeId} ${taskId}`;
+    const earlier = backlog.sent.get(key);
+    const count = (earlier?.count ?? 0) + added;
+    const length = Math.min(count, MIN_HANGING_REQUESTS);
+    const timesMs = Array.from({ length }, (_, index) => earlier?.timesMs[index] ?? nowMs);
+    backlog.sent.set(key, { nodeId, taskId, count, timesMs });
+  }
+  for (const [version, backlog] of backlogs) if (!isFailing(backlog)) backlogs.set(version, newBacklog(true));
+  for (const taskId of totals.keys()) if (!view.tasks.has(taskId)) totals.delete(taskId);
+}
+
+function newBacklog(hasWorked: boolean): BacklogRecord {
+  return { requests: 0, errors: 0, hasWorked, sent: new Map() };
 }
 
 /** Estimates the last answers of a task from the earlier ones, and from the requests since then. Errors may be a fraction. */
@@ -216,7 +232,7 @@ function newReport(window: ServiceRecord, source: ReportSource, isFromEarlierLea
   return {
     receivedAtMs: source.nowMs,
     sinceMs: isFromEarlierLeader ? source.nowMs : window.requestedAtMs,
-    sent: [],
+    totals: new Map(),
     countedForMs: 0,
     requests: new Map(),
     open: 0,

@@ -2,6 +2,7 @@
 
 import { isSilent } from '../../../lib/cluster/nodes.ts';
 import type { Node, Service, Task } from '../../../lib/domain/objects.ts';
+import { holds } from '../../../lib/ingress/domain-moves.ts';
 import { withoutConstraints } from '../../../lib/placement/placement.ts';
 import { isSameTaskButForContents, isSameTaskSpec } from '../../../lib/services/file-versions.ts';
 import {
@@ -12,11 +13,13 @@ import {
   requestsSince,
 } from '../../../lib/services/load-windows.ts';
 import { canFallBack } from '../../../lib/services/previous-version.ts';
+import { wantsNoTasks } from '../../../lib/services/service-mode.ts';
 import type { OutdatedCheck } from '../../rules/versions/outdated.ts';
+import { isReadyForDomains } from '../../rules/web/web-readiness.ts';
 import { type ServicePass, waitsUntil, wakeAt } from '../pass.ts';
 import { isRunning } from '../slots.ts';
 import { HANGING_REASON, hangingRequests } from './hanging-requests.ts';
-import { isCatchingUp, unknownRequests } from './interruptions.ts';
+import { awaitReport, isCatchingUp, type MissingReport, unknownRequests } from './interruptions.ts';
 import { monitorMs } from './update-progress.ts';
 
 const MIN_REQUESTS = 10;
@@ -37,7 +40,7 @@ function failureText({ requests, errors }: Answers): string {
 
 function hangingText(scope: ServicePass, tasks: readonly Task[]): string | undefined {
   const hanging = hangingRequests(scope, tasks);
-  return hanging?.isOverdue ? `left its last ${hanging.count} requests without an answer` : undefined;
+  return hanging?.isOverdue ? `left ${hanging.count} requests without an answer` : undefined;
 }
 
 function isWorking({ requests, errors }: Answers): boolean {
@@ -188,6 +191,17 @@ export function reasonForDoubt(
   return isHanging ? HANGING_REASON : 'the first requests have failed; waiting for more';
 }
 
+/** A site that is not ready must not end the service whose domains it got. */
+function missingTasks(scope: ServicePass, doneAtMs: number): MissingReport | undefined {
+  const { view, service } = scope;
+  if (wantsNoTasks(service.spec) || isReadyForDomains(view, service)) return undefined;
+  const isPredecessor = ({ leavesAtMs, handedAddresses }: Service) =>
+    leavesAtMs !== undefined && handedAddresses?.items.some((address) => holds(service, address));
+  return view.services.values().some(isPredecessor)
+    ? awaitReport(scope, doneAtMs, 'it has no ready task')
+    : undefined;
+}
+
 /** Watches a site for its monitor time from `sinceMs` on, without an old version to compare it with. */
 export function judgeNewSite(
   scope: ServicePass,
@@ -205,7 +219,7 @@ export function judgeNewSite(
   const last = answers.find(isDead);
   const text = last === undefined ? hangingText(scope, running) : failureText(last);
   if (text !== undefined) return { isWatching, failure: `it ${text}` };
-  const missing = isWatching ? undefined : unknownRequests(scope, untilMs);
+  const missing = isWatching ? undefined : (missingTasks(scope, untilMs) ?? unknownRequests(scope, untilMs));
   if (missing === undefined) return { isWatching };
   return missing.kind === 'wait' ? { isWatching: true } : { isWatching: false, failure: missing.reason };
 }

@@ -8,9 +8,6 @@ import { type ServicePass, waitsUntil } from '../pass.ts';
 /** The default timeout of domains, so long polls and slow starts that work with it still pass. */
 export const MAX_HANGING_MS = 60_000;
 
-/** Tasks that have answered within this time do not hang. It spans two reports of a node. */
-const QUIET_MS = 2_000;
-
 export const HANGING_REASON = 'its requests have no answer yet';
 
 export interface HangingRequests {
@@ -20,25 +17,26 @@ export interface HangingRequests {
 }
 
 /**
- * Returns the requests since the last answer of the tasks. A few only count, for a while, if there was no answer at
- * all. A lost node cannot tell whether its requests got one.
+ * Returns the latest requests of the tasks, if nearly all have no answer. A few only count, for a while, if the version
+ * has never worked. A lost node cannot tell whether its requests got one.
  */
 export function hangingRequests(scope: ServicePass, tasks: readonly Task[]): HangingRequests | undefined {
   const { view, context, service } = scope;
   const ids = new Set(tasks.map(({ id }) => id));
-  const known = [...(context.loads?.get(service.id)?.nodes ?? [])].flatMap(([nodeId, { sent = [] }]) => {
-    const node = view.nodes.get(nodeId);
-    return node === undefined || isSilent(node) ? [] : sent.filter(({ taskId }) => ids.has(taskId));
-  });
-  const answeredAtMs = known.reduce((atMs, { lastAnswerAtMs = 0 }) => Math.max(atMs, lastAnswerAtMs), 0);
-  if (context.nowMs < answeredAtMs + QUIET_MS) return undefined;
-  const later = known.filter(({ lastSentAtMs }) => lastSentAtMs > answeredAtMs);
-  const count = later.reduce((sum, { unanswered }) => sum + unanswered, 0);
-  const timesMs = later.flatMap(({ unansweredAtMs }) => unansweredAtMs).sort((left, right) => left - right);
+  const versions = new Set(tasks.map(({ specVersion }) => specVersion));
+  const backlogs = [...versions].flatMap(
+    (version) => context.loads?.get(service.id)?.backlogs?.get(version) ?? [],
+  );
+  const timesMs = backlogs
+    .flatMap(({ sent }) => [...sent.values()])
+    .flatMap(({ nodeId, taskId, timesMs }) => {
+      const node = view.nodes.get(nodeId);
+      return node === undefined || isSilent(node) || !ids.has(taskId) ? [] : timesMs;
+    })
+    .sort((left, right) => left - right);
+  const count = backlogs.reduce((sum, { errors }) => sum + errors, 0);
   const [firstMs, enoughMs] = [timesMs[0], timesMs[MIN_HANGING_REQUESTS - 1]];
-  if (enoughMs !== undefined)
-    return { count, isOverdue: !waitsUntil(scope, Math.max(enoughMs, answeredAtMs) + MAX_HANGING_MS) };
-  const isAwaited =
-    answeredAtMs === 0 && firstMs !== undefined && waitsUntil(scope, firstMs + MAX_HANGING_MS);
-  return isAwaited ? { count, isOverdue: false } : undefined;
+  if (enoughMs !== undefined) return { count, isOverdue: !waitsUntil(scope, enoughMs + MAX_HANGING_MS) };
+  if (firstMs === undefined || backlogs.some(({ hasWorked }) => hasWorked)) return undefined;
+  return waitsUntil(scope, firstMs + MAX_HANGING_MS) ? { count, isOverdue: false } : undefined;
 }

@@ -391,20 +391,10 @@ describe('the analysis of a canary release', () => {
       const { state } = webOf(store).release ?? {};
       const taskId = store.view.tasksOfService('web').find(({ specVersion }) => specVersion === 2)?.id ?? '';
       const window = loadsOf({ requests: 100 }, START).get('web') ?? assert.fail();
-      const unansweredAtMs = Array(10).fill(store.nowMs + 10_000);
-      const sent = [
-        {
-          taskId,
-          sent: 100,
-          answered: 0,
-          lastSentAtMs: START,
-          lastAnswerAtMs: undefined,
-          unanswered: 100,
-          unansweredAtMs,
-        },
-      ];
-      const nodes = new Map([['n1', { receivedAtMs: Number.MAX_SAFE_INTEGER, sinceMs: START, sent }]]);
-      const loads = new Map([['web', { ...window, nodes }]]);
+      const timesMs = Array(10).fill(store.nowMs + 10_000);
+      const sent = new Map([['', { nodeId: 'n1', taskId, count: 100, timesMs }]]);
+      const backlogs = new Map([[2, { requests: 100, errors: 100, hasWorked: false, sent }]]);
+      const loads = new Map([['web', { ...window, backlogs }]]);
       analyze(store, 60_000, loads);
       assert.equal(webOf(store).release?.state, state);
       assert.match(webOf(store).updateStatus?.message ?? '', /have no answer yet$/);

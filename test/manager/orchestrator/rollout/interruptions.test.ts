@@ -232,6 +232,24 @@ describe('an update of a site', () => {
       assert.deepEqual(states, ['updating', 'updating', 'paused']);
     });
 
+    it('is not saved by a single answer', () => {
+      assert.deepEqual(
+        [20, 62].map((seconds) => stateAfter(seconds, sent(100), sent(2_000, 1))),
+        ['updating', 'paused'],
+      );
+    });
+
+    it('is not saved by counts that fall or vanish', () => {
+      const stateAfterReload = (load: Load) =>
+        stateAt(30, {}, [
+          ['n2', 1, sent(10, 10)],
+          ['n2', 2, sent(50, 10)],
+          ['n2', 30, load],
+          ...from('n1', 30),
+        ]);
+      assert.deepEqual([sent(45, 5), failed(0)].map(stateAfterReload), ['updating', 'updating']);
+    });
+
     it('counts that minute from the tenth', () => {
       assert.equal(stateAfter(70, sent(1), sent(10)), 'updating');
     });
@@ -264,9 +282,9 @@ describe('an update of a site', () => {
     it('at one node passes by a later answer at another', () => {
       const reports = [
         ['n2', 2, sent(50)],
-        ['n1', 3, sent(1, 1)],
+        ['n1', 3, sent(9, 9)],
         ['n2', 9, sent(50)],
-        ['n1', 9, sent(1, 1)],
+        ['n1', 9, sent(9, 9)],
       ] as const;
       assert.equal(stateAt(9, {}, reports), 'completed');
     });

@@ -50,6 +50,22 @@ describe('a deploy', () => {
     assert.ok(app.running().includes('old:1'));
   });
 
+  it('returns from a renamed site that stops listening after the switch', async () => {
+    const app = openApplication();
+    const site = {
+      'x-ingress': { domains: ['shop.test:80'] },
+      deploy: { update_config: { monitor: '40s' } },
+    };
+    await app.deploy({ services: { old: { image: 'old:1', ...site } } });
+    const { id } = await app.deploy({ services: { next: { image: 'next:1', ...site } } }, { prune: true });
+    const task = app.view.tasksOfService(app.service('next').id)[0] ?? assert.fail();
+    const object = { ...task, status: { ...task.status, hasClosedPorts: true } };
+    app.store(() => ({ changes: [{ kind: 'put', object }], result: undefined }));
+    app.moveClock(900_000);
+    app.wait();
+    assert.deepEqual([app.stateOf(id), app.running()], ['failed', ['old:1']]);
+  });
+
   it('returns from a renamed site that answers no request', async () => {
     const app = openApplication();
     const site = {
@@ -68,7 +84,7 @@ describe('a deploy', () => {
       recorder.record(view, 'n1', { sampledAtMs: 0, services }, context.nowMs - 60_000);
       return { ...decideDeploys(view, { ...context, loads: recorder.windows }), result: undefined };
     });
-    assert.match(app.view.deploys.get(id)?.message ?? '', /app_next: it left its last 20 requests without/);
+    assert.match(app.view.deploys.get(id)?.message ?? '', /app_next: it left 20 requests without/);
     assert.deepEqual(app.running(), ['old:1']);
   });
 });
