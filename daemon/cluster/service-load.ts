@@ -37,7 +37,11 @@ export async function readLoad(
       serviceId,
       ...(counted === undefined
         ? {}
-        : { countedForMs: counted.countedForMs, lastAnswers: { items: counted.lastAnswers } }),
+        : {
+            countedForMs: counted.countedForMs,
+            records: counted.records,
+            lastAnswers: { items: counted.lastAnswers },
+          }),
       tasks: [...usages, ...counts],
     };
   });

@@ -68,6 +68,7 @@ export interface NodeIngress {
 /** The web requests for a service that arrived at this node. */
 export interface IngressLoad {
   readonly countedForMs: number;
+  readonly records: number;
   readonly tasks: ReadonlyMap<string, TaskRequests>;
   readonly lastAnswers: readonly LastAnswers[];
 }
@@ -292,13 +293,16 @@ async function loadOf(
   const services = (state?.balancers ?? []).filter(({ id }) => serviceIds.includes(id));
   const names = services.map(({ name }) => name);
   const liveTaskIds = new Set(state?.backends.map(({ id }) => id));
-  const [counted, activity] = await Promise.all([
-    accessLog.requestsByTask(names, (id) => liveTaskIds.has(id)),
-    names.length === 0 ? [] : ingress.activityOfServices(new Set(names)),
-  ]);
+  // In this order, a request that ends between two reports has its record in the second of them, or in a later one.
+  const counted = await accessLog.requestsByTask(names, (id) => liveTaskIds.has(id));
+  const activity = names.length === 0 ? [] : await ingress.activityOfServices(new Set(names));
   return new Map(
     services.map(({ id, name }) => {
-      const { sinceMs = clock.nowMs(), tasks = new Map<string, RequestCounts>() } = counted.get(name) ?? {};
+      const {
+        sinceMs = clock.nowMs(),
+        records = 0,
+        tasks = new Map<string, RequestCounts>(),
+      } = counted.get(name) ?? {};
       const load = new Map<string, TaskRequests>(
         [...tasks].map(([task, counts]) => [task, { ...counts, open: 0 }]),
       );
@@ -307,10 +311,8 @@ async function loadOf(
         const taskId = idInTaskName(task);
         load.set(taskId, { ...(load.get(taskId) ?? NO_REQUESTS), open, sent, answered });
       }
-      return [
-        id,
-        { countedForMs: clock.nowMs() - sinceMs, tasks: load, lastAnswers: accessLog.lastAnswers(name) },
-      ];
+      const lastAnswers = accessLog.lastAnswers(name);
+      return [id, { countedForMs: clock.nowMs() - sinceMs, records, tasks: load, lastAnswers }];
     }),
   );
 }

@@ -72,6 +72,7 @@ export const ABILITIES = {
   standbyImages: 9,
   verifiedDashboards: 9,
   versionPorts: 9,
+  visitors: 9,
   volumesOfSlots: 9,
 } as const;
 

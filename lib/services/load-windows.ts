@@ -56,11 +56,24 @@ export interface Backlog extends Answers {
   readonly sent: ReadonlyMap<string, SentRequests>;
 }
 
+/** What the HAProxy of a node has counted for a task. */
+export interface ProxyTotals {
+  readonly sent: number;
+  readonly answered: number;
+  readonly ended: number;
+}
+
 export interface NodeWindow {
   /** When the last report came. */
   readonly receivedAtMs: number;
   /** The time from which the requests at this node are counted. */
   readonly sinceMs: number;
+  /** When it last reported new or open requests. */
+  readonly visitedAtMs?: number;
+  /** True if requests have ended since the last record in its access log. */
+  readonly lacksRecords: boolean;
+  /** By the ID of the task. */
+  readonly totals: ReadonlyMap<string, ProxyTotals>;
 }
 
 /** The cumulative request counts of a task at one time, since the leader began to count. */

@@ -39,6 +39,7 @@ import { managersHave } from '../store/core/manager-formats.ts';
 import type { Decide, Focus, StoreView } from '../store/store.ts';
 import { addChanges, createPass, isFull, put, remove, toDecision, waitsUntil, wakeAt } from './pass.ts';
 import { judgeNewSite } from './rollout/failing-requests.ts';
+import { storeVisit } from './rollout/interruptions.ts';
 import { beginTurns, type DeployPass } from './rollout/turns.ts';
 
 /** The limit for a deploy in which nothing is at work, as when a task finds no node. */
@@ -197,9 +198,14 @@ function advance(scope: DeployPass): void {
 
 /** Fails the deploy if a renamed site fails its requests. Returns false also while one is watched. */
 function haveSitesPassed(scope: DeployPass): boolean {
+  const { pass, deploy } = scope;
+  const doubts = new Map<string, string | undefined>();
   let isOver = true;
-  for (const service of succeedingSites(scope.view, scope.deploy)) {
-    const { isWatching, failure } = judgeNewSite({ ...scope, service }, successionAtMs(scope.view, service));
+  for (const service of succeedingSites(scope.view, deploy)) {
+    const { isWatching, doubt, failure } = judgeNewSite(
+      { ...scope, service },
+      successionAtMs(scope.view, service),
+    );
     if (failure !== undefined) {
       const failed = { kind: 'failed', message: failure, help: '' } as const;
       const standingOf = (part: DeployPart) => (part.id === service.id ? failed : scope.standingOf(part));
@@ -209,9 +215,20 @@ function haveSitesPassed(scope: DeployPass): boolean {
       );
       return false;
     }
+    if (isWatching) storeVisit({ ...scope, service });
+    doubts.set(service.id, doubt);
     isOver &&= !isWatching;
   }
-  return isOver;
+  if (deploy.parts.some(({ id, doubt }) => doubt !== doubts.get(id))) {
+    put(pass, { ...deploy, parts: deploy.parts.map((part) => withDoubt(part, doubts.get(part.id))) });
+    return false;
+  }
+  const doubtful = deploy.parts.filter(({ doubt }) => doubt !== undefined);
+  return (doubtful.length === 0 || !endsLate(scope, doubtful)) && isOver;
+}
+
+function withDoubt({ doubt: _, ...part }: DeployPart, doubt?: string): DeployPart {
+  return doubt === undefined ? part : { ...part, doubt };
 }
 
 /** Like {@link haveSitesPassed}, for the services behind a middleware that the update of one service weakens. */
@@ -365,7 +382,7 @@ function finish(scope: DeployPass, stableAtMs: number): void {
     end(scope, { state: 'failed', message: describe(refusals).join('; ') });
   else if (hasLastChanges(deploy) || inheritanceEndings(view, deploy).length > 0) makeLastChanges(scope);
   else {
-    const away = `not reachable, and without this deploy until they return: node ${shortList(absent.map(nameOf))}`;
+    const away = `not reachable, so they may lack this deploy until they return: node ${shortList(absent.map(nameOf))}`;
     const warnings = [...deploy.warnings, ...describe(unserved), ...(absent.length === 0 ? [] : [away])];
     end(scope, { state: 'succeeded', warnings });
   }
@@ -412,7 +429,7 @@ function end(scope: DeployPass, result: Pick<Deploy, 'state'> & Partial<Deploy>)
     ...deploy,
     warnings: [...deploy.warnings, ...unmade, ...inherited],
     ...result,
-    parts,
+    parts: parts.map((part) => withDoubt(part)),
     endedAtMs: context.nowMs,
   };
   // Users may have built on a success, so a failure after it takes back only the last change, and only on request.

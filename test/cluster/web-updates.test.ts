@@ -1,13 +1,14 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
-import { execInHost, freezeHost, thawHost } from '../../playground/playground.ts';
+import { execInHost, freezeHost, killHost, startHost, thawHost } from '../../playground/playground.ts';
 import { bringUp, eventually, pause, requireSkep, skep, skip, type TestCluster } from './test-cluster.ts';
 
-/** Listens on $PORT, and gives every request the status $STATUS, after $DELAY seconds. */
+/** Listens on $PORT after $START seconds, and gives every request the status $STATUS, after $DELAY seconds. */
 const SERVER = [
   'mkdir -p /tmp/site/cgi-bin && cd /tmp/site',
   'echo -e \'#!/bin/sh\\nsleep 0$DELAY\\necho -en "HTTP/1.1 $STATUS X\\\\r\\\\nConnection: close\\\\r\\\\n\\\\r\\\\n"\' > cgi-bin/index.cgi',
   'busybox chmod +x cgi-bin/index.cgi',
+  'sleep 0$START',
   'exec httpd -f -p $PORT',
 ].join(' && ');
 
@@ -121,7 +122,7 @@ describe('the update of a site', { skip, concurrency: true }, () => {
   });
 });
 
-describe('the update of a site whose visitors arrive at a node with a disk that', { skip }, () => {
+describe('the update of a site whose visitors arrive at a node', { skip }, () => {
   const shell = (script: string) =>
     execInHost(cluster.name, 'h2', ['sh', '-c', `cd /var/lib/skep; ${script}`]);
 
@@ -141,7 +142,7 @@ describe('the update of a site whose visitors arrive at a node with a disk that'
   });
   after(() => cluster?.close());
 
-  it('is full is judged by their requests', async () => {
+  it('whose disk is full is judged by their requests', async () => {
     await shell('cat /dev/zero > filler');
     // A large write leaves some blocks free, which the log then takes.
     const logBytes = async () => (await shell('stat -c %s web/access.log')).stdout;
@@ -154,9 +155,38 @@ describe('the update of a site whose visitors arrive at a node with a disk that'
     await judgesBothVersions().finally(() => shell('rm filler'));
   });
 
-  it('hangs is judged by their requests', async () => {
+  it('whose disk hangs is judged by their requests', async () => {
     await freezeHost(cluster.name, 'h2');
     await judgesBothVersions().finally(() => thawHost(cluster.name, 'h2'));
+  });
+
+  async function failsUnjudged(...flags: readonly string[]): Promise<void> {
+    const times = ['--update-monitor=8s', '--update-deadline=20s'];
+    const update = async () => {
+      const error = await failedUpdate('site', ...times, '--env-add=STATUS=500', ...flags);
+      assert.match(error, /rolled back: the requests at node h2 are not known/);
+    };
+    await statusesDuring('site', update, 'h2');
+  }
+
+  it('that logs nothing does not pass', async () => {
+    const signalWriter = async (name: string) =>
+      assert.equal((await shell(`pkill -${name} --ns $$ --nslist net -f -- '[-]-write-log'`)).exitCode, 0);
+    await signalWriter('STOP');
+    await failsUnjudged().finally(() => signalWriter('CONT'));
+  });
+
+  it('that loses its daemon does not pass', async () => {
+    const startedAtMs = Date.now();
+    const loseDaemon = async () => {
+      await eventually('the leader knows of the visitors', async () => {
+        const [{ visitedAtMs = 0 }] = JSON.parse(await service('inspect', 'site'));
+        return visitedAtMs >= startedAtMs ? '' : 'not yet';
+      });
+      await killHost(cluster.name, 'h2');
+    };
+    await Promise.all([failsUnjudged('--env-add=START=8'), loseDaemon()]);
+    await startHost(cluster.name, 'h2');
   });
 });
 

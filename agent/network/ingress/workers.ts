@@ -8,6 +8,7 @@ import {
   type MapFile,
 } from './core/ingress-plan.ts';
 import { activityOf, type StatisticsRow, type TaskActivity } from './core/silent-tasks.ts';
+import { SHOW_SWITCHES_COMMAND, withSwitches } from './core/switched-protocols.ts';
 import { changedBackends, removalCommands, requestTexts, workerCommands } from './core/worker-commands.ts';
 import {
   parseCertificateList,
@@ -32,7 +33,7 @@ export interface Workers {
   /** Forgets the state of the workers, so that the next update reads it again. */
   forget(): void;
   openRequests(): Promise<ReadonlyMap<string, number>>;
-  /** Returns the counts of all workers by the name of the task. */
+  /** Returns the counts of all workers by the name of the task. Interim statuses are no responses here. */
   activityOfServices(services: ReadonlySet<string>): Promise<ReadonlyMap<string, TaskActivity>>;
   /** Returns the counts of the current worker by the name of the task, for the backends with open requests. */
   activity(): Promise<ReadonlyMap<string, TaskActivity>>;
@@ -99,21 +100,13 @@ export function connectWorkers(socketPath: string): Workers {
     cachedStates.set(pid, after);
   }
 
-  /**
-   * Returns the statistics of all workers. `statArgsOf` returns the `show stat` arguments: a backend or -1 for all, a
-   * type (2 = backends, 4 = servers), and -1 for all servers.
-   */
-  async function readRows(
-    statArgsOf: (pid: number) => Promise<readonly string[]>,
-  ): Promise<readonly StatisticsRow[]> {
-    const rows: (readonly StatisticsRow[])[] = [];
+  /** Returns the answers of all workers, one after the other. */
+  async function askAll(commandsOf: (pid: number) => Promise<readonly string[]>): Promise<string> {
     const found = await processes();
     const pids = found === undefined ? [] : [found.current ?? 0, ...found.old].filter((pid) => pid > 0);
-    for (const pid of pids)
-      rows.push(
-        parseStatistics(await ask(pid, ...(await statArgsOf(pid)).map((args) => `show stat ${args}`))),
-      );
-    return rows.flat();
+    let answers = '';
+    for (const pid of pids) answers += await ask(pid, ...(await commandsOf(pid)));
+    return answers;
   }
 
   return {
@@ -129,7 +122,7 @@ export function connectWorkers(socketPath: string): Workers {
     forget: () => cachedStates.clear(),
     async openRequests() {
       const open = new Map<string, number>();
-      for (const { pxname = '', scur } of await readRows(async () => ['-1 2 -1'])) {
+      for (const { pxname = '', scur } of parseStatistics(await askAll(async () => [ALL_BACKENDS_COMMAND]))) {
         const [service = ''] = pxname.split(':');
         if (service !== '') open.set(service, (open.get(service) ?? 0) + Number(scur));
       }
@@ -137,11 +130,12 @@ export function connectWorkers(socketPath: string): Workers {
     },
     async activityOfServices(services) {
       const isWanted = (backend: string): boolean => services.has(backend.split(':')[0] ?? '');
-      const rows = await readRows(async (pid) => {
+      const statistics = await askAll(async (pid) => {
         const servers = cachedStates.get(pid)?.servers ?? parseServers(await ask(pid, 'show backend'), '');
-        return [...servers.keys()].filter(isWanted).map((backend) => `${backend} 4 -1`);
+        return [...servers.keys()].filter(isWanted).map(serversCommand);
       });
-      return activityOf(rows.map(withoutRetries));
+      const activity = activityOf(parseStatistics(statistics).map(withoutAttempts));
+      return withSwitches(activity, await askAll(async () => [SHOW_SWITCHES_COMMAND]));
     },
     async activity() {
       const pid = (await processes())?.current;
@@ -151,14 +145,22 @@ export function connectWorkers(socketPath: string): Workers {
   };
 }
 
-/** HAProxy counts each attempt to connect as a session. */
-function withoutRetries(row: StatisticsRow): StatisticsRow {
-  return { ...row, stot: String(Math.max(0, Number(row.stot) - Number(row.wretr) - Number(row.wredis))) };
+/** The arguments are a backend or -1 for all, a type (2 = backends, 4 = servers), and -1 for all servers. */
+const ALL_BACKENDS_COMMAND = 'show stat -1 2 -1';
+
+function serversCommand(backend = ''): string {
+  return `show stat ${backend} 4 -1`;
+}
+
+/** HAProxy counts each attempt to connect as a session, and each interim status as a response. */
+function withoutAttempts(row: StatisticsRow): StatisticsRow {
+  const requests = Math.max(0, Number(row.stot) - Number(row.wretr) - Number(row.wredis));
+  return { ...row, stot: String(requests), hrsp_1xx: '0' };
 }
 
 async function readActivity(ask: (...commands: readonly string[]) => Promise<string>) {
-  const busy = parseStatistics(await ask('show stat -1 2 -1')).filter(({ scur }) => Number(scur) > 0);
-  return activityOf(parseStatistics(await ask(...busy.map(({ iid }) => `show stat ${iid} 4 -1`))));
+  const busy = parseStatistics(await ask(ALL_BACKENDS_COMMAND)).filter(({ scur }) => Number(scur) > 0);
+  return activityOf(parseStatistics(await ask(...busy.map(({ iid }) => serversCommand(iid)))));
 }
 
 /** Reads answers to `show stat`, whose first line names the columns. */

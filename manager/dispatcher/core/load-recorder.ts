@@ -15,6 +15,7 @@ import {
   NO_REQUESTS,
   type NodeWindow,
   needsLoad,
+  type ProxyTotals,
   REMEMBERED_ANSWERS,
   type RequestCounts,
   type RequestTotals,
@@ -51,8 +52,10 @@ export interface LoadRecorder {
 /** The last report of a node about a service, with the values calculated from it. */
 interface NodeReport extends NodeWindow {
   receivedAtMs: number;
-  /** What HAProxy has counted, by the ID of the task. */
-  readonly totals: Map<string, { readonly sent: number; readonly answered: number }>;
+  visitedAtMs?: number;
+  lacksRecords: boolean;
+  readonly totals: Map<string, ProxyTotals>;
+  records: number | undefined;
   countedForMs: number;
   requests: Map<string, RequestCounts>;
   open: number;
@@ -161,7 +164,8 @@ function recordService(
   window.missingSinceMs.delete(nodeId);
   const estimated = new Map(window.lastAnswers.get(nodeId)?.map((answers) => [answers.taskId, answers]));
   // After a restart, a daemon counts from zero. The counts of a task also start at zero if the last report omitted it.
-  const before = countedForMs < report.countedForMs ? new Map<string, RequestCounts>() : report.requests;
+  const isRestarted = countedForMs < report.countedForMs;
+  const before = isRestarted ? new Map<string, RequestCounts>() : report.requests;
   report.requests = new Map();
   report.countedForMs = countedForMs;
   report.receivedAtMs = nowMs;
@@ -172,6 +176,7 @@ function recordService(
     const counts = countsOf(requests);
     const added = addCounts(counts, before.get(taskId) ?? NO_REQUESTS, -1);
     report.requests.set(taskId, counts);
+    if (added.requests > 0 || requests.open > 0) report.visitedAtMs = nowMs;
     if (added.requests > 0)
       estimated.set(taskId, { taskId, ...lastAnswersAfter(estimated.get(taskId), added) });
     if (isFromEarlierLeader || added.requests <= 0) continue;
@@ -182,8 +187,19 @@ function recordService(
   const answers =
     load.lastAnswers?.items ?? [...estimated.values()].filter(({ taskId }) => view.tasks.has(taskId));
   window.lastAnswers.set(nodeId, answers);
+  const hasNoNewRecord = !isRestarted && load.records !== undefined && load.records === report.records;
+  report.lacksRecords = hasNoNewRecord && (report.lacksRecords || haveRequestsEnded(report, load));
+  report.records = load.records;
   recordBacklogs(window, view, source, report, load);
   recordRates(report, sampledAtMs, load);
+}
+
+/** The first totals of a task say nothing, because they may be older than the count of records. */
+function haveRequestsEnded({ totals }: NodeReport, { tasks }: ServiceLoad): boolean {
+  return tasks.some(({ taskId, requests }) => {
+    const { sent = 0, open = 0 } = requests ?? {};
+    return sent - open > (totals.get(taskId)?.ended ?? Infinity);
+  });
 }
 
 /** Adds the new requests of a report to the backlogs of their versions, and ends those that got enough answers. */
@@ -195,13 +211,13 @@ function recordBacklogs(
   { tasks }: ServiceLoad,
 ): void {
   for (const { taskId, requests } of tasks) {
-    const { sent, answered = 0 } = requests ?? {};
+    const { sent, answered = 0, open = 0 } = requests ?? {};
     const task = view.tasks.get(taskId);
     if (sent === undefined || task === undefined) continue;
     // The totals fall when an old worker of HAProxy ends.
-    const before = totals.get(taskId) ?? { sent: 0, answered: 0 };
+    const before = totals.get(taskId) ?? { sent: 0, answered: 0, ended: 0 };
     const [added, answers] = [Math.max(0, sent - before.sent), Math.max(0, answered - before.answered)];
-    totals.set(taskId, { sent, answered });
+    totals.set(taskId, { sent, answered, ended: sent - open });
     const backlog = backlogs.getOrInsertComputed(task.specVersion, () => newBacklog(false));
     backlog.requests += added;
     backlog.errors += added - answers;
@@ -232,7 +248,9 @@ function newReport(window: ServiceRecord, source: ReportSource, isFromEarlierLea
   return {
     receivedAtMs: source.nowMs,
     sinceMs: isFromEarlierLeader ? source.nowMs : window.requestedAtMs,
+    lacksRecords: false,
     totals: new Map(),
+    records: undefined,
     countedForMs: 0,
     requests: new Map(),
     open: 0,

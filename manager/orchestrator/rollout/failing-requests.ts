@@ -19,7 +19,13 @@ import { isReadyForDomains } from '../../rules/web/web-readiness.ts';
 import { type ServicePass, waitsUntil, wakeAt } from '../pass.ts';
 import { isRunning } from '../slots.ts';
 import { HANGING_REASON, hangingRequests } from './hanging-requests.ts';
-import { awaitReport, isCatchingUp, type MissingReport, unknownRequests } from './interruptions.ts';
+import {
+  awaitReport,
+  CATCH_UP_REASON,
+  isCatchingUp,
+  type MissingReport,
+  unknownRequests,
+} from './interruptions.ts';
 import { monitorMs } from './update-progress.ts';
 
 const MIN_REQUESTS = 10;
@@ -29,6 +35,7 @@ const WARM_UP_MS = 5_000;
 const CHECK_PERIOD_MS = 1_000;
 /** The time after the monitor time in which a version whose first requests have failed may get enough for a verdict. */
 const MAX_DOUBT_MS = 60_000;
+const DOUBT_REASON = 'the first requests have failed; waiting for more';
 
 function isDead(last: Answers): boolean {
   return last.requests >= MIN_REQUESTS && isFailing(last);
@@ -188,7 +195,7 @@ export function reasonForDoubt(
   );
   if (doubtful.length > 0) wakeAt(pass, nowMs + CHECK_PERIOD_MS);
   if (doubtful.every((window) => isExcused(scope, window, isOutdated, doneAtMs))) return undefined;
-  return isHanging ? HANGING_REASON : 'the first requests have failed; waiting for more';
+  return isHanging ? HANGING_REASON : DOUBT_REASON;
 }
 
 /** A site that is not ready must not end the service whose domains it got. */
@@ -202,24 +209,31 @@ function missingTasks(scope: ServicePass, doneAtMs: number): MissingReport | und
     : undefined;
 }
 
+export interface SiteWatch {
+  readonly isWatching: boolean;
+  /** Why the watch goes on after the monitor time. */
+  readonly doubt?: string;
+  readonly failure?: string;
+}
+
 /** Watches a site for its monitor time from `sinceMs` on, without an old version to compare it with. */
-export function judgeNewSite(
-  scope: ServicePass,
-  sinceMs: number,
-): { readonly isWatching: boolean; readonly failure?: string } {
+export function judgeNewSite(scope: ServicePass, sinceMs: number): SiteWatch {
   const { pass, view, context, service } = scope;
   const running = view.tasksOfService(service.id).filter(isRunning);
   const answers = lastAnswersAt(scope, running);
-  const untilMs = sinceMs + service.spec.update.monitorMs + (answers.some(isInDoubt) ? MAX_DOUBT_MS : 0);
-  const isWatching =
-    waitsUntil(scope, untilMs) ||
-    hangingRequests(scope, running)?.isOverdue === false ||
-    isCatchingUp(scope, service.createdAtMs, untilMs);
-  if (isWatching) wakeAt(pass, context.nowMs + CHECK_PERIOD_MS);
   const last = answers.find(isDead);
   const text = last === undefined ? hangingText(scope, running) : failureText(last);
-  if (text !== undefined) return { isWatching, failure: `it ${text}` };
-  const missing = isWatching ? undefined : (missingTasks(scope, untilMs) ?? unknownRequests(scope, untilMs));
-  if (missing === undefined) return { isWatching };
-  return missing.kind === 'wait' ? { isWatching: true } : { isWatching: false, failure: missing.reason };
+  if (text !== undefined) return { isWatching: false, failure: `it ${text}` };
+  const watching = (doubt?: string): SiteWatch => {
+    wakeAt(pass, context.nowMs + CHECK_PERIOD_MS);
+    return { isWatching: true, ...(doubt !== undefined && { doubt }) };
+  };
+  const untilMs = sinceMs + service.spec.update.monitorMs;
+  if (waitsUntil(scope, untilMs)) return watching();
+  if (answers.some(isInDoubt) && waitsUntil(scope, untilMs + MAX_DOUBT_MS)) return watching(DOUBT_REASON);
+  if (hangingRequests(scope, running) !== undefined) return watching(HANGING_REASON);
+  if (isCatchingUp(scope, service.createdAtMs, untilMs)) return watching(CATCH_UP_REASON);
+  const missing = missingTasks(scope, untilMs) ?? unknownRequests(scope, untilMs);
+  if (missing === undefined) return { isWatching: false };
+  return missing.kind === 'wait' ? watching(missing.reason) : { isWatching: false, failure: missing.reason };
 }

@@ -29,6 +29,7 @@ import {
   isLastStep,
   isMeasured,
   isOfRelease,
+  isReleasing,
   type Judgement,
   judgeNumbers,
   newTasksOf,
@@ -63,7 +64,7 @@ import {
 import { endedWithin, isRunning } from '../slots.ts';
 import { lastAnswersAt } from './failing-requests.ts';
 import { HANGING_REASON, hangingRequests, MAX_HANGING_MS } from './hanging-requests.ts';
-import { CATCH_UP_MS, isCatchingUp, unknownRequests } from './interruptions.ts';
+import { CATCH_UP_MS, isCatchingUp, storeVisit, unknownRequests } from './interruptions.ts';
 import { describeFailure, listenWaitMs, monitorMs } from './update-progress.ts';
 
 /**
@@ -138,6 +139,7 @@ function withRelease(service: Service, release: Release, blocker?: string): Serv
 
 function advance(scope: ReleasePass): void {
   const { pass, service } = scope;
+  if (isReleasing(service) && storeVisit(scope)) return;
   const next = nextService(scope);
   if (!isSameData(next, service)) put(pass, next);
 }

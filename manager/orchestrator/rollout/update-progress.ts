@@ -27,6 +27,7 @@ import {
 } from '../slots.ts';
 import {
   awaitReport,
+  CATCH_UP_REASON,
   endedWhileMonitored,
   isCatchingUp,
   type MissingReport,
@@ -248,11 +249,7 @@ export function missingReports(
     const reason = 'no new task runs on a node that can be reached';
     return isInterrupted ? { kind: 'wait', reason } : awaitReport(scope, doneAtMs, reason);
   }
-  if (isInterrupted)
-    return {
-      kind: 'wait',
-      reason: 'watching it for longer, because a node was lost or the leader has changed',
-    };
+  if (isInterrupted) return { kind: 'wait', reason: CATCH_UP_REASON };
   return isWatchedUpdate(service) ? unknownRequests(scope, doneAtMs) : undefined;
 }
 

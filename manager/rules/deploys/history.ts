@@ -86,7 +86,10 @@ export function reportDeploy(view: StoreView, id: string): DeployReport {
   const standingOf = createStandings(view, deploy);
   const isUp = ({ kind }: ReturnType<typeof standingOf>) =>
     kind === 'running' || kind === 'awaiting-promotion';
-  const waiting = deploy.state === 'succeeded' ? [] : parts.filter((part) => !isUp(standingOf(part)));
+  const waiting =
+    deploy.state === 'succeeded'
+      ? []
+      : parts.filter((part) => part.doubt !== undefined || !isUp(standingOf(part)));
   const listed = deploy.scope === 'service' ? parts : waiting.slice(0, MAX_SHOWN_SERVICES);
   const progress = listed.flatMap((part) => progressOfPart(view, deploy, part) ?? []);
   const imageWarnings =

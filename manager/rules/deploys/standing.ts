@@ -81,7 +81,8 @@ export function progressOfPart(
       ...(hasOtherVersion && revision !== undefined && { revision, isWholeSpec: deploy.scope === 'stack' }),
     },
   ]);
-  if (progress?.outcome !== 'settled' || !isOutOfReach(view, part)) return progress;
+  if (progress?.outcome !== 'settled') return progress;
+  if (!isOutOfReach(view, part)) return { ...progress, note: part.doubt ?? progress.note };
   return { ...progress, outcome: 'waiting', note: 'its tasks are on nodes that cannot be reached' };
 }
 

@@ -187,6 +187,7 @@ const FIFTH_FIELDS: FieldPaths = {
     ['spec', 'updateGroup'],
     ['previousSpec', 'updateGroup'],
     ['hasFailedRequests'],
+    ['visitedAtMs'],
     ['history'],
     ['unprovenImages'],
     ['boundNames'],

@@ -289,7 +289,7 @@ describe('the analysis of a canary release', () => {
     const window: LoadWindow = {
       ...{ completeSinceMs: undefined, silentNodes: [], missingSinceMs: new Map() },
       samples: [{ atMs: START, ready: 0, measured: 0, cpus: 0, memoryBytes: 0 }],
-      nodes: new Map([['n1', { receivedAtMs, sinceMs }]]),
+      nodes: new Map([['n1', { receivedAtMs, sinceMs, lacksRecords: false, totals: new Map() }]]),
       tasks: new Map([['new', { specVersion: 2, history: [totals], byNode: new Map() }]]),
     };
     return new Map([['web', window]]);

@@ -198,8 +198,8 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
     replacements: [
       {
         module: 'manager/orchestrator/rollout/interruptions',
-        from: 'countsRequests(node) &&',
-        to: 'countsRequests(node) && !(isPlanted && window?.silentNodes.includes(node.id)) &&',
+        from: '.filter(countsRequests)',
+        to: '.filter((node) => countsRequests(node) && !(isPlanted && window?.silentNodes.includes(node.id)))',
       },
     ],
   },

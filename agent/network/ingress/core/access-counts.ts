@@ -27,6 +27,8 @@ export interface ServiceRequests {
 /** The requests for a service, by task ID. Requests that found no task have the empty ID. */
 export interface RequestsByTask {
   readonly sinceMs: number;
+  /** The number of its records in the log, including those that count for no task. */
+  readonly records: number;
   readonly tasks: ReadonlyMap<string, RequestCounts>;
 }
 
@@ -67,6 +69,7 @@ interface TaskCounters {
 
 interface CountersByTask {
   readonly sinceMs: number;
+  records: number;
   readonly tasks: Map<string, TaskCounters>;
 }
 
@@ -180,6 +183,7 @@ export function createAccessCounts() {
       const waitedMs = Number(responseMs) < 0 ? undefined : Number(connectMs) + Number(responseMs);
       if (waitedMs !== undefined) responseSeconds.observe(waitedMs / MS_PER_SECOND);
       const tasks = byTask.get(service);
+      if (tasks !== undefined) tasks.records += 1;
       // Until HAProxy reads their status, calls say nothing in favour of a new version.
       const isUnread =
         grpcStatus === ABSENT && status === '200' && error === undefined && judged.includes(service);
@@ -223,7 +227,7 @@ export function createAccessCounts() {
     countTasks(names: readonly string[], nowMs: number) {
       for (const name of byTask.keys()) if (!names.includes(name)) byTask.delete(name);
       for (const name of names) {
-        if (!byTask.has(name)) byTask.set(name, { sinceMs: nowMs, tasks: new Map() });
+        if (!byTask.has(name)) byTask.set(name, { sinceMs: nowMs, records: 0, tasks: new Map() });
       }
     },
     /** Returns the requests by service name. Removes the counters of ended tasks without new requests. */
@@ -231,7 +235,7 @@ export function createAccessCounts() {
       new Map(
         [...byTask].map(([name, counters]) => [
           name,
-          { sinceMs: counters.sinceMs, tasks: readTaskCounters(counters, isLive) },
+          { ...counters, tasks: readTaskCounters(counters, isLive) },
         ]),
       ),
     read: (): readonly ServiceRequests[] =>

@@ -24,6 +24,7 @@ import { LOOKUP_LINES, PARENT_DOMAIN } from './route-lookup.ts';
 import { SCRIPTS } from './scripts.ts';
 import { GRPC_SUFFIX, poolOf, UPLOAD_SUFFIX } from './service-sections.ts';
 import { NOT_FOUND_LINE } from './step-lines.ts';
+import { SWITCHES_TABLE } from './switched-protocols.ts';
 import { isSet, section } from './syntax.ts';
 import { CURRENT_WORKER, RESUMING_FRONTEND_LINES, RESUMING_SOCKET } from './waiting.ts';
 
@@ -414,6 +415,7 @@ export function sharedSections(facts: WebServerFacts, plan: PlannedFrontends): s
     ]),
     section('backend :unknown-host', [...HEALTH_LINES, NOT_FOUND_LINE]),
     DAEMON_TABLE,
+    SWITCHES_TABLE,
     ...(plan.healthPort === undefined ? [] : [healthFrontend(facts, plan.healthPort)]),
     ...(plan.hasLogins ? [loginFrontend(facts)] : []),
     ...(plan.hasSplits ? [VERSIONS] : []),

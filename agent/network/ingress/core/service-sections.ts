@@ -10,6 +10,7 @@ import { namedSection, nameFor, type Section } from './access-steps.ts';
 import { BODY_WAIT_LINES, CUT_REQUEST_LINES, CUT_UPLOAD_LINES } from './cut-requests.ts';
 import { usableMatch } from './route-lookup.ts';
 import { NOT_FOUND_LINE, routeLines } from './step-lines.ts';
+import { COUNT_SWITCH_LINE } from './switched-protocols.ts';
 import { quoted, wholeNumber } from './syntax.ts';
 import { waitingLines } from './waiting.ts';
 
@@ -121,7 +122,7 @@ function routeSections(
         ...timeoutLines(suffix === GRPC_SUFFIX ? (timeoutMs ?? LONGEST_STREAM_MS) : timeoutMs),
         ...(target === undefined ? [] : BODY_WAIT_LINES),
         ...rules,
-        ...(target === undefined ? [] : CUT_REQUEST_LINES),
+        ...(target === undefined ? [] : [COUNT_SWITCH_LINE, ...CUT_REQUEST_LINES]),
         ...(target === undefined || suffix === '' ? [] : CUT_UPLOAD_LINES),
         ...(waits ? waitingLines(id, `${resuming}${suffix}`, suffix === GRPC_SUFFIX) : []),
       ]),

@@ -7,6 +7,8 @@ import { text } from 'node:stream/consumers';
 import { after, before, describe, it } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { createAccessCounts } from '../../../../agent/network/ingress/core/access-counts.ts';
+import { masterSocketPath } from '../../../../agent/network/ingress/haproxy-process.ts';
+import { connectWorkers } from '../../../../agent/network/ingress/workers.ts';
 import type { LoginStep, WebStep, WebTarget } from '../../../../lib/domain/objects.ts';
 import { eventually } from '../../../cluster/test-cluster.ts';
 import { makeFolder } from '../../../harness/folder.ts';
@@ -34,6 +36,7 @@ const SITES = routedState({
   ...site('filtered', {}, [{ compress: true }, { maxBodyBytes: 1e9 }]),
   ...site('hasty', { responseTimeoutMs: 200 }),
   ...site('left'),
+  ...site('interim'),
   ...site('locked', {}, [{ login: DEAD_LOGIN }]),
   ...site('early'),
   ...site('reused'),
@@ -277,6 +280,19 @@ describe('a request that its task fails', { skip }, () => {
     assert.equal((await counted('canary', good.length)).failures, 0);
     for (const path of bad) assert.equal(await post('canary', path, GRPC), '200 1');
     assert.equal((await counted('canary', good.length + bad.length)).failures, bad.length);
+  });
+
+  it('has no answer after early hints, unlike one that switches the protocol', async () => {
+    const workers = connectWorkers(masterSocketPath({ folder: join(folder, 'web') } as never));
+    const countsAfter = async (status: string, path: string, ...words: readonly string[]) => {
+      const request = ['--http1.1', '-m2', '-D-', ...words, `https://127.0.0.1${path}`];
+      assert.ok((await curl(...options('interim'), ...request)).startsWith(`HTTP/1.1 ${status}`));
+      const [task] = (await workers.activityOfServices(new Set(['interim']))).values();
+      return [task?.requests, task?.responses];
+    };
+    assert.deepEqual(await countsAfter('103', '/hints/silent'), [1, 0]);
+    assert.deepEqual(await countsAfter('103', '/hints'), [2, 1]);
+    assert.deepEqual(await countsAfter('101', '/', '-HConnection: Upgrade', '-HUpgrade: chat'), [3, 2]);
   });
 
   for (const [name, value] of [

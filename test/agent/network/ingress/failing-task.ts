@@ -24,8 +24,12 @@ const plain = createServer((request, response) => {
     else if (url === '/count') {
       response.end(String(posts));
       posts = 0;
-    } else if (url !== '/silent') setTimeout(() => response.end(), 5);
+    } else if (!url.endsWith('/silent')) setTimeout(() => response.end(), 5);
   });
+});
+plain.on('upgrade', (_request, socket) => {
+  socket.on('error', () => undefined);
+  socket.end('HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: chat\r\n\r\n');
 });
 
 const h2c = createH2cServer().on('stream', (stream: ServerHttp2Stream, headers) => {

@@ -55,14 +55,14 @@ function counted(taskId: string, requests: number, errors: number): Load {
   };
 }
 
-function stateAt(
+function serviceAt(
   seconds: number,
-  { tasks = [running('n1', 0)], nodes = [node('n1'), node('n2')], leadingSince = -50 },
+  { tasks = [running('n1', 0)], nodes = [node('n1'), node('n2')], leadingSince = -50, stored = web },
   reports?: readonly (readonly [nodeId: string, seconds: number, load?: Load])[],
 ) {
   const store = modelStore([
     ...nodes,
-    { ...web, updateStatus: { state: 'updating', startedAtMs: at(0), message: '' } },
+    { ...stored, updateStatus: { state: 'updating', startedAtMs: at(0), message: '' } },
     ended(task('old', first, { slot: 1, nodeId: 'n1' }), 'SHUTDOWN', 0),
     ...tasks,
   ]);
@@ -74,8 +74,12 @@ function stateAt(
   }
   const loads = reports && { loads: recorder.windows };
   const context = { nowMs: at(seconds), newId, leadingSinceMs: at(leadingSince), ...loads };
-  apply(store, decideUpdate(store.view, context).changes);
-  return webOf(store).updateStatus?.state;
+  for (let pass = 0; pass < 2; pass++) apply(store, decideUpdate(store.view, context).changes);
+  return webOf(store);
+}
+
+function stateAt(...situation: Parameters<typeof serviceAt>) {
+  return serviceAt(...situation).updateStatus?.state;
 }
 
 describe('an update whose monitor time', () => {
@@ -307,6 +311,67 @@ describe('an update of a site', () => {
     it('does not fail by those that were under way when their node was lost', () => {
       assert.equal(stateAt(70, n2IsLost, [['n2', 2, sent(50)], ...from('n1', 70)]), 'completed');
     });
+  });
+
+  describe('whose visitors came to a node that was lost meanwhile', () => {
+    const leader: Node = { ...node('n1', { logFormat: 9 }), spec: { ...node('n1').spec, role: 'manager' } };
+    const nodes = [leader, silent('n2', 3)];
+    const visit = ['n2', 1, counted('old', 5, 0)] as const;
+
+    it('waits for that node, whose HAProxy may still serve them, and fails at its deadline', () => {
+      const { state, message } = serviceAt(100, { nodes }, [visit, ['n1', 100]]).updateStatus ?? {};
+      assert.deepEqual(
+        [state, message],
+        ['updating', 'update in progress, the requests at node n2 are not known'],
+      );
+      assert.equal(stateAt(700, { nodes }, [visit, ['n1', 700]]), 'paused');
+    });
+
+    it('also if that node was the leader', () => {
+      const stored = serviceAt(1, { nodes: [leader, node('n2')] }, [visit]);
+      assert.equal(stateAt(100, { nodes, stored, leadingSince: 4 }, [['n1', 100]]), 'updating');
+      assert.equal(stateAt(100, { nodes, leadingSince: 4 }, [['n1', 100]]), 'completed');
+    });
+
+    it('ends once any node has seen the new version work', () => {
+      const requests = { requests: 0, errors: 0, open: 1, responseTimes: [], sent: 1, answered: 1 };
+      const webSocket = { tasks: [{ taskId: 'on-n1', requests }] };
+      const loads = [counted('on-n1', 1, 0), webSocket, counted('on-n1', 1, 1)];
+      assert.deepEqual(
+        loads.map((load) => stateAt(100, { nodes }, [visit, ['n1', 100, load]])),
+        ['completed', 'completed', 'updating'],
+      );
+      assert.equal(
+        stateAt(100, { nodes }, [visit, ['n2', 2, counted('on-n1', 1, 0)], ['n1', 100]]),
+        'completed',
+      );
+    });
+
+    it('does not wait for one that had none', () => {
+      const reports = [
+        ['n2', 1],
+        ['n1', 100, counted('old', 5, 0)],
+      ] as const;
+      assert.equal(stateAt(100, { nodes }, reports), 'completed');
+    });
+  });
+
+  it('waits for a node whose access log misses requests, and fails at its deadline', () => {
+    const ended = (sent: number, records: number): Load => {
+      const requests = { requests: 0, errors: 0, open: 0, responseTimes: [], sent, answered: sent };
+      return { records, tasks: [{ taskId: 'on-n1', requests }] };
+    };
+    const stateWith = (seconds: number, records: number) =>
+      stateAt(seconds, {}, [
+        ['n2', 1, ended(5, 7)],
+        ['n2', 2, ended(20, 7)],
+        ['n2', seconds, ended(20, records)],
+        ...from('n1', seconds),
+      ]);
+    assert.deepEqual(
+      [stateWith(5, 22), stateWith(5, 7), stateWith(700, 7)],
+      ['completed', 'updating', 'paused'],
+    );
   });
 
   it('waits for a node whose disk has failed', () => {

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { createLoadRecorder } from '../../../../manager/dispatcher/core/load-recorder.ts';
 import { decideDeploys } from '../../../../manager/orchestrator/deploys.ts';
+import { reportDeploy } from '../../../../manager/rules/deploys/history.ts';
 import { OR_BACK, openApplication } from './application.ts';
 
 describe('a deploy', () => {
@@ -86,5 +87,43 @@ describe('a deploy', () => {
     });
     assert.match(app.view.deploys.get(id)?.message ?? '', /app_next: it left 20 requests without/);
     assert.deepEqual(app.running(), ['old:1']);
+  });
+
+  it('says why it waits for a renamed site whose visitors were lost with the leader', async () => {
+    const app = openApplication();
+    const site = {
+      'x-ingress': { domains: ['shop.test:80'] },
+      deploy: { update_config: { monitor: '40s' } },
+    };
+    await app.deploy({ services: { old: { image: 'old:1', ...site } } });
+    const { id } = await app.deploy({ services: { next: { image: 'next:1', ...site } } }, { prune: true });
+    const decideWith = (nodeId: string, errors: number) =>
+      app.store((view, context) => {
+        const recorder = createLoadRecorder();
+        const requests = { requests: errors, errors, open: 0, responseTimes: [] };
+        const services = recorder.services(view, context.nowMs).map((serviceId) => ({
+          serviceId,
+          tasks: view.tasksOfService(serviceId).map((task) => ({ taskId: task.id, requests })),
+        }));
+        recorder.record(view, nodeId, { sampledAtMs: context.nowMs, services }, context.nowMs);
+        return { ...decideDeploys(view, { ...context, loads: recorder.windows }), result: undefined };
+      });
+    const [{ nodeId: survivor } = assert.fail()] = app.view.tasksOfService(app.service('next').id);
+    const lost = [...app.view.nodes.values()].find((node) => node.id !== survivor) ?? assert.fail();
+    decideWith(lost.id, 2);
+    app.store((_view, { nowMs }) => {
+      const status = { ...lost.status, state: 'down', downSinceMs: nowMs } as const;
+      const description = { ...(lost.description ?? assert.fail()), webServer: 'HAProxy 2.6' };
+      return { changes: [{ kind: 'put', object: { ...lost, status, description } }], result: undefined };
+    });
+    app.moveClock(100_000);
+    decideWith(survivor, 0);
+    const notes = reportDeploy(app.view, id).progress.map(({ note }) => note);
+    assert.match(notes.join(), /^the requests at node \S+ are not known$/);
+    app.moveClock(600_000);
+    decideWith(survivor, 0);
+    app.wait();
+    app.wait();
+    assert.deepEqual([app.stateOf(id), app.running()], ['failed', ['old:1']]);
   });
 });
