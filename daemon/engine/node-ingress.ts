@@ -196,6 +196,7 @@ export async function createNodeIngress(dependencies: NodeIngressOptions): Promi
   });
   const apply = (state: IngressState) => {
     latest = { ...state, judgedGrpcServices: judgedGrpcServicesOf(accessLog, state) };
+    accessLog.setReadyTasks(new Set(state.backends.flatMap(({ id, ready }) => (ready ? id : []))));
     health.awaitNetwork();
     applyLatest();
   };

@@ -56,11 +56,21 @@ export interface Backlog extends Answers {
   readonly sent: ReadonlyMap<string, SentRequests>;
 }
 
-/** What the HAProxy of a node has counted for a task. */
+/** The requests that HAProxy has sent to tasks. Some end without an answer, and streams have one before they end. */
 export interface ProxyTotals {
   readonly sent: number;
   readonly answered: number;
   readonly ended: number;
+}
+
+export const NO_TOTALS: ProxyTotals = { sent: 0, answered: 0, ended: 0 };
+
+export function addTotals(left: ProxyTotals, right: ProxyTotals): ProxyTotals {
+  return {
+    sent: left.sent + right.sent,
+    answered: left.answered + right.answered,
+    ended: left.ended + right.ended,
+  };
 }
 
 export interface NodeWindow {
@@ -70,8 +80,8 @@ export interface NodeWindow {
   readonly sinceMs: number;
   /** When it last reported new or open requests. */
   readonly visitedAtMs?: number;
-  /** True if requests have ended since the last record in its access log. */
-  readonly lacksRecords: boolean;
+  /** Since when requests have ended without a new record in its access log. */
+  readonly unloggedSinceMs?: number | undefined;
   /** By the ID of the task. */
   readonly totals: ReadonlyMap<string, ProxyTotals>;
 }
@@ -122,6 +132,8 @@ export interface LoadWindow {
   readonly lastAnswers?: ReadonlyMap<string, readonly LastAnswers[]>;
   /** By the version of the service. */
   readonly backlogs?: ReadonlyMap<number, Backlog>;
+  /** The totals of all nodes, by the version of the service. They may begin long before the window. */
+  readonly versions?: ReadonlyMap<number, ProxyTotals>;
   /** One for each second, oldest first. */
   readonly samples: readonly LoadSample[];
 }

@@ -120,7 +120,7 @@ export type Judgement =
   | { readonly verdict: 'bad' | 'close'; readonly failure: ReleaseFailure };
 
 /** Reports whether the count exceeds the expected one by more than three standard deviations, so not by chance. */
-function isSignificant(count: number, expected: number): boolean {
+export function isSignificant(count: number, expected: number): boolean {
   return count > expected + 3 * Math.sqrt(expected) + 1;
 }
 

@@ -8,6 +8,11 @@ export type VolumeMount = Extract<Mount, { kind: 'volume' }>;
 
 const NO_MOUNTS: readonly VolumeMount[] = [];
 
+/** Reports whether a path of a node has devices, sockets or settings, and so no data of an application. */
+export function isSystemPath(path: string): boolean {
+  return /^\/(dev|etc|proc|run|sys|var\/run)(\/|$)/.test(path);
+}
+
 export function namedMounts(task: TaskSpec): readonly VolumeMount[] {
   const mounts = mountsOf(task);
   if (mounts.length === 0) return NO_MOUNTS;

@@ -138,7 +138,7 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
   const awaitTurn = createAdmission(clock);
   const networkStates = createNetworkStates();
   const reports = createReportQueue(store, clock);
-  const drains = createDrainTracker(networkStates, () => rounds.request());
+  const drains = createDrainTracker(networkStates, clock, () => rounds.request());
   const streamsToWake = createStreamSelector(sessions, networkStates, drains);
   const rounds = createStreamRounds(clock, () => streamsToWake(store.view()));
   const connections = createConnectionWatch();

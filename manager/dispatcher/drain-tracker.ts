@@ -1,4 +1,5 @@
 import { hasReached, type Task } from '../../lib/domain/objects.ts';
+import type { Clock } from '../../lib/seams.ts';
 import { type Bookmark, bookmark, changedSince } from '../store/core/journal.ts';
 import type { AppliedState, StoreView } from '../store/store.ts';
 import { activeNodes, appliedState, type Confirmation, type Confirmations } from './core/applied-state.ts';
@@ -24,8 +25,15 @@ export interface DrainTracker {
   confirm(nodeId: string, confirmation: Confirmation): void;
 }
 
+/** Far more than a node usually takes to apply a state, even with a reload of HAProxy. */
+const SLOW_MS = 2_000;
+
 /** `onChange` is called when more tasks are withdrawn, and when the nodes should confirm a later version. */
-export function createDrainTracker(networkStates: NetworkStates, onChange: () => void): DrainTracker {
+export function createDrainTracker(
+  networkStates: NetworkStates,
+  clock: Pick<Clock, 'nowMs'>,
+  onChange: () => void,
+): DrainTracker {
   const confirmed = new Map<string, Confirmation>();
   let stoppingTasks: AwaitedVersions = new Map();
   let challenges: AwaitedVersions = new Map();
@@ -35,6 +43,12 @@ export function createDrainTracker(networkStates: NetworkStates, onChange: () =>
   let mark: Bookmark | undefined;
   let changeCount = 0;
   let requestedVersion = 0;
+  /** The first version that each node was found to lack, and still lacks. */
+  const lacking = new Map<string, { readonly version: number; readonly sinceMs: number }>();
+  let slowAtMs: number | undefined;
+  const noteIfSlow = (sinceMs: number): void => {
+    if (clock.nowMs() - sinceMs > SLOW_MS) slowAtMs = clock.nowMs();
+  };
 
   const isConfirmed = (version: number | undefined): boolean =>
     version !== undefined && version <= confirmedVersion;
@@ -69,7 +83,12 @@ export function createDrainTracker(networkStates: NetworkStates, onChange: () =>
         requestedVersion = version;
         onChange();
       }
-      return appliedState(view, confirmed, version);
+      const state = appliedState(view, confirmed, version);
+      for (const nodeId of lacking.keys())
+        if (!view.nodes.has(nodeId) || state.absent.includes(nodeId)) lacking.delete(nodeId);
+      for (const nodeId of Number.isFinite(version) ? state.behind : [])
+        noteIfSlow(lacking.getOrInsert(nodeId, { version, sinceMs: clock.nowMs() }).sinceMs);
+      return slowAtMs === undefined ? state : { ...state, slowAtMs };
     },
     awaited: () =>
       Math.max(
@@ -79,6 +98,11 @@ export function createDrainTracker(networkStates: NetworkStates, onChange: () =>
       ),
     confirm(nodeId, { version, ingress }) {
       confirmed.set(nodeId, { version: Math.max(version, confirmed.get(nodeId)?.version ?? 0), ingress });
+      const lacked = lacking.get(nodeId);
+      if (lacked !== undefined && version >= lacked.version) {
+        noteIfSlow(lacked.sinceMs);
+        lacking.delete(nodeId);
+      }
       if (lastView === undefined || stoppingTasks.size + challenges.size === 0) return;
       const before = confirmedVersion;
       confirmedVersion = versionOfAllNodes(lastView, confirmed);

@@ -39,7 +39,7 @@ import { managersHave } from '../store/core/manager-formats.ts';
 import type { Decide, Focus, StoreView } from '../store/store.ts';
 import { addChanges, createPass, isFull, put, remove, toDecision, waitsUntil, wakeAt } from './pass.ts';
 import { judgeNewSite } from './rollout/failing-requests.ts';
-import { storeVisit } from './rollout/interruptions.ts';
+import { followWatch } from './rollout/interruptions.ts';
 import { beginTurns, type DeployPass } from './rollout/turns.ts';
 
 /** The limit for a deploy in which nothing is at work, as when a task finds no node. */
@@ -215,7 +215,7 @@ function haveSitesPassed(scope: DeployPass): boolean {
       );
       return false;
     }
-    if (isWatching) storeVisit({ ...scope, service });
+    if (isWatching) followWatch({ ...scope, service });
     doubts.set(service.id, doubt);
     isOver &&= !isWatching;
   }

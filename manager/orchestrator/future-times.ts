@@ -37,7 +37,7 @@ function notAfter<Key extends string, Value extends Partial<Record<Key, number>>
 }
 
 function serviceAt(service: Service, nowMs: number): Service {
-  let result = service;
+  let result = notAfter(service, ['visitedAtMs', 'workedAtMs'], nowMs);
   const correct = <Part extends 'updateStatus' | 'release' | 'scaling' | 'imageTracking'>(
     part: Part,
     fix: (value: NonNullable<Service[Part]>) => Service[Part],

@@ -94,6 +94,8 @@ export interface AppliedState {
   readonly refusals: readonly NodeRefusal[];
   /** What deserves a warning: HAProxy does not start on this node, but others may serve the domains. */
   readonly unserved: readonly NodeRefusal[];
+  /** The last time at which any node had lacked a state for seconds. */
+  readonly slowAtMs?: number;
 }
 
 export interface AppliedStates {

@@ -70,6 +70,27 @@ describe('the data of a service', { skip }, () => {
     await awaitStopped('h2', 'shared');
   });
 
+  it('is not used by a renamed service while the old one stops, in a bind mount either', async () => {
+    const deploy = (name: string) => {
+      const site = {
+        image: 'hello-web:1',
+        command: ['sh', '-c', SLOW_TO_STOP],
+        volumes: [`${STORAGE}-bind:/data`],
+        deploy: { placement: { constraints: ['node.hostname==h2'] } },
+      };
+      const file = JSON.stringify({ services: { [name]: site } });
+      return shell(
+        'h1',
+        `echo '${file}' > /tmp/bound.yml; skep stack deploy --prune -c /tmp/bound.yml bound`,
+      );
+    };
+    await shell('h2', `mkdir ${STORAGE}-bind`);
+    await deploy('old');
+    await deploy('new');
+    assert.equal(await shell('h2', `cat ${STORAGE}-bind/log`), 'start\nend\nstart\n');
+    await manage('stack', 'rm', 'bound');
+  });
+
   it('cannot be removed while an update may return to it', async () => {
     await manage('volume', 'create', 'held', '--node', 'h2');
     await create('holder', 'held', '--update-monitor', '1h');

@@ -106,6 +106,23 @@ describe('the update of a site', { skip, concurrency: true }, () => {
     await awaitServed('hangs');
   });
 
+  it('is not excused by the requests that the stop of the old version cuts', async () => {
+    await createSite('polls');
+    await service('update', '--env-add=DELAY=3600', '--update-monitor=1s', 'polls');
+    const curl = ['curl', '-sZ', '--parallel-immediate', '--noproxy', '*', '-H', 'Host: polls.test'];
+    const polls = execInHost(cluster.name, 'h1', [...curl, 'http://127.0.0.1/?[1-20]']);
+    await eventually('the polls are open', async () => {
+      const { stdout } = await execInHost(cluster.name, 'h1', ['pgrep', '-fc', '^sleep 03600']);
+      return Number(stdout) >= 20 ? '' : stdout;
+    });
+    const update = failedUpdate('polls', '--update-monitor=20s', '--env-rm=DELAY', '--env-add=STATUS=500');
+    await polls;
+    await eventually('the new version answers', async () =>
+      (await statusesOf('polls')).filter((one) => one !== '500').join(),
+    );
+    assert.match(await update, /update paused: the new version failed/);
+  });
+
   it('fails again when it is repeated with a version that fails its requests', async () => {
     await createSite('again');
     await statusesDuring('again', async () => {

@@ -67,6 +67,7 @@ export async function followAccessLog(path: string, sparePath: string, clock: Cl
     },
     lastAnswers: counts.lastAnswers,
     judge: counts.judge,
+    setReadyTasks: counts.setReadyTasks,
     async close() {
       stop();
       await Promise.all([readLog(), readSpare()]);

@@ -2,7 +2,7 @@ import type { Clock } from '../../../lib/seams.ts';
 import type { VolumeWait } from '../../volumes/core/wanted-volume.ts';
 import type { VolumeClaims } from '../../volumes/volume-claims.ts';
 import type { VolumeStore } from '../../volumes/volume-store.ts';
-import { type TaskRecord, volumesOf } from './core/task-record.ts';
+import { type TaskRecord, volumesOf, volumeUser, writtenPaths } from './core/task-record.ts';
 
 /** How soon a waiting task looks again at the containers of its node. */
 const CHECK_AGAIN_MS = 50;
@@ -12,6 +12,7 @@ export interface VolumeCheckContext {
   readonly claims: Pick<VolumeClaims, 'claim'>;
   readonly facts: { readonly hostname: string };
   readonly clock: Clock;
+  readonly records: ReadonlyMap<string, TaskRecord>;
   /** False until this daemon has got its assignments. The stored tasks do not show which were told to stop. */
   readonly hasAssignments: boolean;
 }
@@ -28,18 +29,39 @@ function overlapWait(context: VolumeCheckContext, names: readonly string[]): Vol
   return null;
 }
 
+/** Services often share a path of the node, so a task only waits for one that is removed, which may be its earlier name. */
+function pathWait({ records, clock }: VolumeCheckContext, { task }: TaskRecord): VolumeWait | null {
+  const paths = writtenPaths(task);
+  const removed = records
+    .values()
+    .filter((other) => other.removed || other.task.desiredState === 'REMOVE')
+    .filter((other) => other.task.serviceId !== task.serviceId);
+  for (const other of removed.flatMap((main) => [main, ...main.sidecars])) {
+    const path = writtenPaths(other.task).find((one) => paths.includes(one));
+    const { name, isStopping } = volumeUser(other);
+    if (path !== undefined && isStopping?.())
+      return {
+        reason: `waiting for ${name} to stop: it writes to ${path}`,
+        untilMs: clock.nowMs() + CHECK_AGAIN_MS,
+      };
+  }
+  return null;
+}
+
 /**
  * Decides whether a task may start with its named volumes: no container that was told to stop still has one of them,
- * and the managers accept their folders. Every start of a task with volumes passes here.
+ * and the managers accept their folders. Every start of a task with volumes or written paths passes here.
  */
 export async function checkVolumes(context: VolumeCheckContext, record: TaskRecord): Promise<void> {
   const wanted = volumesOf(record.task, context.facts.hostname, { volumes: [] });
   const names = wanted.flatMap(({ name, anonymous }) => (anonymous ? [] : [name]));
-  let wait = overlapWait(context, names);
-  if (wait === null && !record.isClaimed) {
+  const currentWait = () =>
+    pathWait(context, record) ?? (names.length === 0 ? null : overlapWait(context, names));
+  let wait = currentWait();
+  if (wait === null && names.length > 0 && !record.isClaimed) {
     wait = await context.claims.claim((record.sidecar?.main ?? record).task.id, names);
     record.isClaimed = wait === null;
   }
   // A container may have been told to stop during the call.
-  record.volumeWait = wait ?? overlapWait(context, names);
+  record.volumeWait = wait ?? currentWait();
 }

@@ -3,6 +3,7 @@ import type { Task } from '../../../lib/domain/objects.ts';
 import {
   type Answers,
   addCounts,
+  addTotals,
   type Backlog,
   isFailing,
   LATE_REPORT_MS,
@@ -13,6 +14,7 @@ import {
   type LoadWindows,
   MIN_HANGING_REQUESTS,
   NO_REQUESTS,
+  NO_TOTALS,
   type NodeWindow,
   needsLoad,
   type ProxyTotals,
@@ -53,7 +55,8 @@ export interface LoadRecorder {
 interface NodeReport extends NodeWindow {
   receivedAtMs: number;
   visitedAtMs?: number;
-  lacksRecords: boolean;
+  unloggedSinceMs?: number | undefined;
+  readonly firstAtMs: number;
   readonly totals: Map<string, ProxyTotals>;
   records: number | undefined;
   countedForMs: number;
@@ -92,6 +95,7 @@ interface ServiceRecord extends LoadWindow {
   readonly tasks: Map<string, TaskRecord>;
   readonly lastAnswers: Map<string, readonly LastAnswers[]>;
   readonly backlogs: Map<number, BacklogRecord>;
+  readonly versions: Map<number, ProxyTotals>;
   readonly samples: LoadSample[];
 }
 
@@ -136,6 +140,7 @@ function newWindow(nowMs: number): ServiceRecord {
     tasks: new Map(),
     lastAnswers: new Map(),
     backlogs: new Map(),
+    versions: new Map(),
     samples: [],
   };
 }
@@ -188,23 +193,29 @@ function recordService(
     load.lastAnswers?.items ?? [...estimated.values()].filter(({ taskId }) => view.tasks.has(taskId));
   window.lastAnswers.set(nodeId, answers);
   const hasNoNewRecord = !isRestarted && load.records !== undefined && load.records === report.records;
-  report.lacksRecords = hasNoNewRecord && (report.lacksRecords || haveRequestsEnded(report, load));
+  if (!hasNoNewRecord) report.unloggedSinceMs = undefined;
+  else if (haveRequestsEnded(view, report, load)) report.unloggedSinceMs ??= nowMs;
   report.records = load.records;
   recordBacklogs(window, view, source, report, load);
   recordRates(report, sampledAtMs, load);
 }
 
-/** The first totals of a task say nothing, because they may be older than the count of records. */
-function haveRequestsEnded({ totals }: NodeReport, { tasks }: ServiceLoad): boolean {
+/** The first totals of a task say nothing if it is older than the count of records. */
+function haveRequestsEnded(
+  view: StoreView,
+  { totals, firstAtMs }: NodeReport,
+  { tasks }: ServiceLoad,
+): boolean {
   return tasks.some(({ taskId, requests }) => {
     const { sent = 0, open = 0 } = requests ?? {};
-    return sent - open > (totals.get(taskId)?.ended ?? Infinity);
+    const isNew = (view.tasks.get(taskId)?.runningSinceMs ?? 0) > firstAtMs;
+    return sent - open > (totals.get(taskId)?.ended ?? (isNew ? 0 : Infinity));
   });
 }
 
-/** Adds the new requests of a report to the backlogs of their versions, and ends those that got enough answers. */
+/** Adds the new requests of a report to the totals and backlogs of their versions, and ends the backlogs that got enough answers. */
 function recordBacklogs(
-  { backlogs }: ServiceRecord,
+  { backlogs, versions }: ServiceRecord,
   view: StoreView,
   { nodeId, nowMs }: ReportSource,
   { totals }: NodeReport,
@@ -215,9 +226,11 @@ function recordBacklogs(
     const task = view.tasks.get(taskId);
     if (sent === undefined || task === undefined) continue;
     // The totals fall when an old worker of HAProxy ends.
-    const before = totals.get(taskId) ?? { sent: 0, answered: 0, ended: 0 };
+    const before = totals.get(taskId) ?? NO_TOTALS;
     const [added, answers] = [Math.max(0, sent - before.sent), Math.max(0, answered - before.answered)];
     totals.set(taskId, { sent, answered, ended: sent - open });
+    const growth = { sent: added, answered: answers, ended: Math.max(0, sent - open - before.ended) };
+    versions.set(task.specVersion, addTotals(versions.get(task.specVersion) ?? NO_TOTALS, growth));
     const backlog = backlogs.getOrInsertComputed(task.specVersion, () => newBacklog(false));
     backlog.requests += added;
     backlog.errors += added - answers;
@@ -248,7 +261,7 @@ function newReport(window: ServiceRecord, source: ReportSource, isFromEarlierLea
   return {
     receivedAtMs: source.nowMs,
     sinceMs: isFromEarlierLeader ? source.nowMs : window.requestedAtMs,
-    lacksRecords: false,
+    firstAtMs: source.nowMs,
     totals: new Map(),
     records: undefined,
     countedForMs: 0,

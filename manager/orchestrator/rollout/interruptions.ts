@@ -5,25 +5,23 @@ import { DEFAULT_UPDATE_DEADLINE_MS } from '../../../lib/defaults.ts';
 import type { Node, Service, Task } from '../../../lib/domain/objects.ts';
 import { ingressOf } from '../../../lib/ingress/ingress.ts';
 import { shortList } from '../../../lib/lists.ts';
-import {
-  isFailing,
-  LATE_REPORT_MS,
-  type LoadWindow,
-  type NodeWindow,
-  type ProxyTotals,
-} from '../../../lib/services/load-windows.ts';
-import { isReleasing } from '../../../lib/services/release.ts';
+import { createPlacementCheck } from '../../../lib/placement/placement-check.ts';
+import { isFailing, type LoadWindow, type ProxyTotals } from '../../../lib/services/load-windows.ts';
 import { endedByItself } from '../../../lib/services/restart-rule.ts';
+import { createOutdatedCheck } from '../../rules/versions/outdated.ts';
 import { managersHave } from '../../store/core/manager-formats.ts';
 import { put, type ServicePass, waitsUntil, wakeAt } from '../pass.ts';
-import { endedWithin, isRunning } from '../slots.ts';
+import { endedWithin } from '../slots.ts';
 
 /** The time in which nodes report what has happened meanwhile, and visitors find another node. */
 export const CATCH_UP_MS = 10_000;
-export const CATCH_UP_REASON = 'watching it for longer, because a node was lost or the leader has changed';
+export const CATCH_UP_REASON =
+  'watching it for longer, because a node was lost or slow, or the leader has changed';
 /** Nodes that keep coming and going hold a version up for no longer than this. */
 const MAX_DELAY_MS = 60_000;
 const REPORT_POLL_MS = 250;
+/** Nodes report every second. */
+const FRESH_REPORT_MS = 1_500;
 
 /** Why a watch whose time is over has no result. */
 export interface MissingReport {
@@ -45,19 +43,28 @@ export function endedWhileMonitored(scope: ServicePass, task: Task, monitorTimeM
   return endedByItself(task) && isInterrupted && statusAppliedAtMs < resumedAtMs + CATCH_UP_MS;
 }
 
+/** Asks the nodes to confirm the routes and tasks of a site. The visitors of a slow one may not have seen them yet. */
+function slowNodeAtMs({ view, context, service }: ServicePass): number | undefined {
+  const tasks = view.tasksOfService(service.id);
+  return context.applied?.at(tasks.reduce((last, { version }) => Math.max(last, version), service.version))
+    .slowAtMs;
+}
+
 /** Reports whether a watch from `sinceMs` to `untilMs` has to go on, because it was interrupted a moment ago. */
 export function isCatchingUp(scope: ServicePass, sinceMs: number, untilMs: number): boolean {
   const { view, context, service } = scope;
   const { nowMs, leadingSinceMs = 0 } = context;
   // The requests of a site may arrive at any node.
-  const nodes =
-    ingressOf(service.spec) === undefined
-      ? view.tasksOfService(service.id).flatMap(({ nodeId }) => view.nodes.get(nodeId) ?? [])
-      : [...view.nodes.values()];
+  const isSite = ingressOf(service.spec) !== undefined;
+  const nodes = isSite
+    ? [...view.nodes.values()]
+    : view.tasksOfService(service.id).flatMap(({ nodeId }) => view.nodes.get(nodeId) ?? []);
+  // The clock goes on during a pass.
+  const slowAtMs = Math.min(nowMs, (isSite ? slowNodeAtMs(scope) : undefined) ?? 0);
   const ofNodes = nodes.flatMap(({ status, reconnectedAtMs }) => status.downSinceMs ?? reconnectedAtMs ?? []);
   const isRecent = (atMs: number) => atMs > sinceMs && atMs <= nowMs && waitsUntil(scope, atMs + CATCH_UP_MS);
   const limitMs = Math.max(untilMs, leadingSinceMs) + MAX_DELAY_MS;
-  return [leadingSinceMs, ...ofNodes].some((atMs) => atMs < limitMs && isRecent(atMs));
+  return [leadingSinceMs, slowAtMs, ...ofNodes].some((atMs) => atMs < limitMs && isRecent(atMs));
 }
 
 /** Waits for a report until the deadline of updates has passed since `doneAtMs`. */
@@ -70,29 +77,15 @@ function countsRequests(node: Node): boolean {
   return node.description?.webServer !== undefined && !isSilent(node);
 }
 
-/** A renamed site is watched without an update. */
-function watchedSinceMs({ updateStatus, createdAtMs }: Service): number {
-  return updateStatus?.startedAtMs ?? createdAtMs;
-}
-
-function isVisited(service: Service, { visitedAtMs = -Infinity }: Pick<NodeWindow, 'visitedAtMs'>): boolean {
-  return visitedAtMs >= watchedSinceMs(service);
-}
-
-/** Stores that the watched site has visitors, because the leader may be lost together with them. Returns true if it did. */
-export function storeVisit({ pass, view, context, service }: ServicePass): boolean {
-  if (isVisited(service, service)) return false;
-  const reports = context.loads?.get(service.id)?.nodes.values();
-  const visitedAtMs = reports?.find((report) => isVisited(service, report))?.visitedAtMs;
-  if (visitedAtMs === undefined || !managersHave(view, 'visitors')) return false;
-  put(pass, { ...service, visitedAtMs });
-  return true;
+/** Reports whether a time is in the current watch. A renamed site is watched without an update. */
+function isInWatch({ updateStatus, createdAtMs }: Service, atMs = -Infinity): boolean {
+  return atMs >= (updateStatus?.startedAtMs ?? createdAtMs);
 }
 
 function hasWorked({ view, service }: ServicePass, { lastAnswers, nodes }: LoadWindow): boolean {
-  const isNew = (task: Task) =>
-    task.specVersion === service.specVersion || (isRunning(task) && !isReleasing(service));
-  const ids = new Set(view.tasksOfService(service.id).flatMap((task) => (isNew(task) ? task.id : [])));
+  if (isInWatch(service, service.workedAtMs)) return true;
+  const isOutdated = createOutdatedCheck(view, service, createPlacementCheck());
+  const ids = new Set(view.tasksOfService(service.id).flatMap((task) => (isOutdated(task) ? [] : task.id)));
   const answers = [...(lastAnswers?.values() ?? [])].flat().filter(({ taskId }) => ids.has(taskId));
   if (answers.some(({ requests }) => requests > 0)) return !answers.every(isFailing);
   // A WebSocket or a stream has no record until it ends.
@@ -101,15 +94,33 @@ function hasWorked({ view, service }: ServicePass, { lastAnswers, nodes }: LoadW
   return nodes.values().some(({ totals }) => totals.entries().some(isStreaming));
 }
 
+/**
+ * Must be called throughout the watch of a site. Lets the leader find slow nodes, and stores what it knows of the visitors,
+ * because it may be lost together with them. Returns true if it has changed the service.
+ */
+export function followWatch(scope: ServicePass): boolean {
+  const { pass, view, context, service } = scope;
+  const window = context.loads?.get(service.id);
+  if (window === undefined || !isInWatch(service, context.nowMs)) return false;
+  slowNodeAtMs(scope);
+  const isVisited = window.nodes.values().some(({ visitedAtMs }) => isInWatch(service, visitedAtMs));
+  if (!isVisited || isInWatch(service, service.workedAtMs) || !managersHave(view, 'visitors')) return false;
+  if (hasWorked(scope, window)) put(pass, { ...service, workedAtMs: context.nowMs });
+  else if (!isInWatch(service, service.visitedAtMs)) put(pass, { ...service, visitedAtMs: context.nowMs });
+  else return false;
+  return true;
+}
+
 /** Returns the nodes that were lost during the watch and may still serve its visitors, until the version has worked. */
 function lostWithVisitors(scope: ServicePass, window: LoadWindow): readonly Node[] {
-  const { view, service } = scope;
+  const { view, context, service } = scope;
+  const ofEarlierLeader = isInWatch(service, context.leadingSinceMs) ? service : undefined;
   const lost = [...view.nodes.values()].filter(
     (node) =>
       node.description?.webServer !== undefined &&
       isSilent(node) &&
-      downSinceMs(node) >= watchedSinceMs(service) &&
-      isVisited(service, window.nodes.get(node.id) ?? service),
+      isInWatch(service, downSinceMs(node)) &&
+      isInWatch(service, (window.nodes.get(node.id) ?? ofEarlierLeader)?.visitedAtMs),
   );
   return lost.length === 0 || hasWorked(scope, window) ? [] : lost;
 }
@@ -123,19 +134,26 @@ export function unknownRequests(scope: ServicePass, doneAtMs: number): MissingRe
   const { loads, nowMs, leadingSinceMs = 0 } = context;
   if (loads === undefined) return undefined;
   const window = loads.get(service.id);
-  const dueAtMs = Math.min(doneAtMs, nowMs - LATE_REPORT_MS);
-  const counting = [...view.nodes.values()].filter(countsRequests);
-  const late = counting.filter(({ id }) => (window?.nodes.get(id)?.receivedAtMs ?? -Infinity) < dueAtMs);
-  const blind = [
-    ...counting.filter(({ id }) => window?.nodes.get(id)?.lacksRecords),
-    ...(window === undefined ? [] : lostWithVisitors(scope, window)),
+  const dueAtMs = Math.min(doneAtMs, nowMs - FRESH_REPORT_MS);
+  const sampledAtMs = window?.samples.at(-1)?.atMs ?? 0;
+  // A node that has just joined or returned, or whose record is just late, gets the whole time.
+  const missingSinceMsOf = ({ id }: Node): number | undefined => {
+    const { receivedAtMs = -Infinity, unloggedSinceMs } = window?.nodes.get(id) ?? {};
+    return receivedAtMs < dueAtMs ? (window?.missingSinceMs.get(id) ?? sampledAtMs) : unloggedSinceMs;
+  };
+  const unheard = [
+    ...[...view.nodes.values()].filter(countsRequests).flatMap((node) => {
+      const sinceMs = missingSinceMsOf(node);
+      return sinceMs === undefined ? [] : { node, sinceMs };
+    }),
+    ...(window === undefined ? [] : lostWithVisitors(scope, window)).map((node) => ({
+      node,
+      sinceMs: downSinceMs(node),
+    })),
   ];
-  const unheard = blind.length > 0 ? blind : late;
   if (unheard.length === 0) return undefined;
   wakeAt(pass, nowMs + REPORT_POLL_MS);
-  const reason = `the requests at node ${shortList(unheard.map(nodeName))} are not known`;
-  // A node that has just joined or returned gets the whole time.
-  const sampledAtMs = window?.samples.at(-1)?.atMs ?? 0;
-  const missedAtMs = Math.min(...late.map(({ id }) => window?.missingSinceMs.get(id) ?? sampledAtMs));
-  return awaitReport(scope, Math.max(doneAtMs, leadingSinceMs, unheard === late ? missedAtMs : 0), reason);
+  const reason = `the requests at node ${shortList(unheard.map(({ node }) => nodeName(node)))} are not known`;
+  const missedAtMs = Math.min(...unheard.map(({ sinceMs }) => sinceMs));
+  return awaitReport(scope, Math.max(doneAtMs, leadingSinceMs, missedAtMs), reason);
 }

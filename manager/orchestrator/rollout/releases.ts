@@ -63,8 +63,8 @@ import {
 } from '../pass.ts';
 import { endedWithin, isRunning } from '../slots.ts';
 import { lastAnswersAt } from './failing-requests.ts';
-import { HANGING_REASON, hangingRequests, MAX_HANGING_MS } from './hanging-requests.ts';
-import { CATCH_UP_MS, isCatchingUp, storeVisit, unknownRequests } from './interruptions.ts';
+import { extraUnanswered, HANGING_REASON, hangingRequests, MAX_HANGING_MS } from './hanging-requests.ts';
+import { CATCH_UP_MS, followWatch, isCatchingUp, unknownRequests } from './interruptions.ts';
 import { describeFailure, listenWaitMs, monitorMs } from './update-progress.ts';
 
 /**
@@ -139,7 +139,7 @@ function withRelease(service: Service, release: Release, blocker?: string): Serv
 
 function advance(scope: ReleasePass): void {
   const { pass, service } = scope;
-  if (isReleasing(service) && storeVisit(scope)) return;
+  if (isReleasing(service) && followWatch(scope)) return;
   const next = nextService(scope);
   if (!isSameData(next, service)) put(pass, next);
 }
@@ -185,11 +185,16 @@ function runningNewTasks({ view, service, release }: ReleasePass): readonly Task
 /** Both versions run meanwhile, and the user can decide, so the wait for reports has no deadline. */
 function reasonToWait(scope: ReleasePass): string | undefined {
   if (hangingRequests(scope, runningNewTasks(scope))?.isOverdue === false) return HANGING_REASON;
+  const { release } = scope;
+  // The timeouts of the first requests then have had the time to show in the numbers.
+  const timedOutAtMs = release.sinceMs + MAX_HANGING_MS + CATCH_UP_MS;
+  if (extraUnanswered(scope, release, 'sent') !== undefined && waitsUntil(scope, timedOutAtMs))
+    return 'many of its requests have no answer yet';
   return unknownRequests(scope, stepEndMs(scope))?.reason;
 }
 
 /**
- * The numbers lack requests that hang. They also lack those before the first report to this leader, of which the nodes
+ * The numbers miss that requests hang, or that their visitors give up. They also lack those before the first report to this leader, of which the nodes
  * remember the last ones.
  */
 function judgeAnswers(scope: ReleasePass): Judgement {
@@ -200,9 +205,13 @@ function judgeAnswers(scope: ReleasePass): Judgement {
   const hasGap = numbers.sinceMs > Math.max(sinceMs, numbers.untilMs - LONGEST_WINDOW_MS);
   const last = hasGap && judgement.verdict === 'few' ? lastAnswersAt(scope, tasks).filter(isFailing) : [];
   const { count = 0, isOverdue = false } = hangingRequests(scope, tasks) ?? {};
+  const unanswered = [
+    isOverdue ? { requests: count, errors: count } : [],
+    extraUnanswered(scope, scope.release, 'ended') ?? [],
+  ].flat();
   const others = [
     ...last.map(({ requests, errors }) => ({ requests, errors: Math.round(errors), slow: 0, latencyMs: 0 })),
-    ...(isOverdue ? [{ requests: count, errors: count, slow: count, latencyMs: MAX_HANGING_MS }] : []),
+    ...unanswered.map((one) => ({ ...one, slow: one.errors, latencyMs: MAX_HANGING_MS })),
   ];
   return others.map((one) => judgeNumbers(policy, one)).find(({ verdict }) => verdict === 'bad') ?? judgement;
 }

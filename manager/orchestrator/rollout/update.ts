@@ -51,7 +51,7 @@ import {
 } from '../slots.ts';
 import { judgeRequests, reasonForDoubt } from './failing-requests.ts';
 import { countLateStarts, judgeReach, replaceOldTasks } from './handover.ts';
-import { storeVisit } from './interruptions.ts';
+import { followWatch } from './interruptions.ts';
 import { beginRelease } from './releases.ts';
 import { startsBeside } from './succession.ts';
 import { groupObstacle, groupOf } from './update-groups.ts';
@@ -186,7 +186,7 @@ function advance(
   shouldSkip: (slot: Slot) => boolean,
 ): void {
   const { pass, view, context, service } = scope;
-  if (isWatchedUpdate(service) && storeVisit(scope)) return;
+  if (isWatchedUpdate(service) && followWatch(scope)) return;
   const tasks = view.tasksOfService(service.id);
   const progress = measureProgress(scope, tasks, isOutdated, shouldSkip);
   // An update from zero waits for `decideReplicated` to create its tasks.

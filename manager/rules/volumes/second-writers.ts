@@ -20,7 +20,7 @@ import { mayRestart } from '../../../lib/services/restart-rule.ts';
 import { replicasOf, wantsNoTasks } from '../../../lib/services/service-mode.ts';
 import { containersOf, mountsOf } from '../../../lib/services/sidecars.ts';
 import { mounterOf, namingOf, taskVolumes } from '../../../lib/services/task-volumes.ts';
-import { isOnMachine } from '../../../lib/services/volume-mounts.ts';
+import { isOnMachine, isSystemPath } from '../../../lib/services/volume-mounts.ts';
 import { SHARES_FILES_LABEL, stackOf } from '../../../lib/text/labels.ts';
 import { normalizePath } from '../../../lib/text/normalize-path.ts';
 import { isSameName } from '../../../lib/text/same-name.ts';
@@ -28,7 +28,6 @@ import type { StackPart } from '../../../proto/messages.ts';
 import type { StoreView } from '../../store/store.ts';
 import { isShared } from '../owners/places.ts';
 
-const SYSTEM_PATH = /^\/(dev|etc|proc|run|sys|var\/run)(\/|$)/;
 /** Files that programs only read, and that stack files often mount without `:ro`. */
 const SETTINGS_PATH =
   /^\/docker-entrypoint|(\/Caddyfile|\/conf\.d|\.(conf|cnf|cfg|ini|toml|ya?ml|env|sh|pem|crt|key))$/;
@@ -58,7 +57,7 @@ function writersOf({ volumes }: StoreView, service: Service): readonly Writer[] 
     container.mounts.flatMap((mount) => {
       if (mount.kind === 'tmpfs' || mount.readOnly || mount.source === '') return [];
       const { name: source = mount.source, naming } = named.find((one) => one.mount === mount) ?? {};
-      if (SYSTEM_PATH.test(source) || volumes.get(source)?.spec.scope === 'each-node') return [];
+      if (isSystemPath(source) || volumes.get(source)?.spec.scope === 'each-node') return [];
       if ((!isAlone && naming !== 'slot') || namingOf(source) === 'task') return [];
       return {
         serviceId: service.id,

@@ -188,6 +188,7 @@ const FIFTH_FIELDS: FieldPaths = {
     ['previousSpec', 'updateGroup'],
     ['hasFailedRequests'],
     ['visitedAtMs'],
+    ['workedAtMs'],
     ['history'],
     ['unprovenImages'],
     ['boundNames'],

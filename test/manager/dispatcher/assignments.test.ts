@@ -285,7 +285,7 @@ describe('the stream of assignments', () => {
           let sequence = 1;
           const networkState = networkStates.update(view);
           let version = networkStates.version();
-          const drains = createDrainTracker(networkStates, () => undefined);
+          const drains = createDrainTracker(networkStates, { nowMs: () => 0 }, () => undefined);
           const tasks = trackNodeTasks(view, 'n1', { ...drains, isWithdrawn: noneWithdrawn });
           receiver.take(completeMessage([...tasks.items.values(), ...networkState.values()], sequence));
           for (const changes of transactions) {

@@ -282,3 +282,19 @@ describe('the state of a log entry', () => {
     dispatcher.stop();
   });
 });
+
+it('the leader knows when a node has last been slow to apply a state', async () => {
+  const { time, store, dispatcher, own, second, third } = await startThreeNodes();
+  const slowAtMs = () => dispatcher.applied.at(store.view().index).slowAtMs;
+  assert.equal(slowAtMs(), undefined);
+  await time.advance(1_000);
+  for (const node of [own, second]) await node.confirm();
+  assert.equal(slowAtMs(), undefined);
+  await time.advance(2_000);
+  assert.equal(slowAtMs(), time.clock.nowMs());
+  await time.advance(500);
+  await third.confirm();
+  await time.advance(500);
+  assert.equal(slowAtMs(), time.clock.nowMs() - 500);
+  dispatcher.stop();
+});

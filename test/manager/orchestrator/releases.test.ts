@@ -289,7 +289,7 @@ describe('the analysis of a canary release', () => {
     const window: LoadWindow = {
       ...{ completeSinceMs: undefined, silentNodes: [], missingSinceMs: new Map() },
       samples: [{ atMs: START, ready: 0, measured: 0, cpus: 0, memoryBytes: 0 }],
-      nodes: new Map([['n1', { receivedAtMs, sinceMs, lacksRecords: false, totals: new Map() }]]),
+      nodes: new Map([['n1', { receivedAtMs, sinceMs, totals: new Map() }]]),
       tasks: new Map([['new', { specVersion: 2, history: [totals], byNode: new Map() }]]),
     };
     return new Map([['web', window]]);
@@ -402,6 +402,37 @@ describe('the analysis of a canary release', () => {
       assert.equal(webOf(store).release?.failure?.cause, 'success-rate');
     });
   }
+
+  describe('of a version that answers only some of its requests', () => {
+    type Totals = readonly [sent: number, answered: number, ended: number];
+    function releaseAfter(afterMs: number, old: Totals, next: Totals) {
+      const store = routed({ ...BLUE_GREEN, keepMs: 20_000 });
+      advance(store, 5_000);
+      const window = loadsOf({ requests: next[2] }, START).get('web') ?? assert.fail();
+      const versions = new Map(
+        [old, next].map(([sent, answered, ended], index) => [index + 1, { sent, answered, ended }]),
+      );
+      analyze(store, afterMs, new Map([['web', { ...window, versions }]]));
+      const { state, failure } = webOf(store).release ?? {};
+      return failure?.cause ?? state;
+    }
+
+    it('is rolled back if far more visitors give up than at the old one', () => {
+      assert.equal(releaseAfter(20_000, [50, 50, 50], [100, 50, 100]), 'success-rate');
+      assert.equal(releaseAfter(20_000, [5, 5, 5], [100, 50, 100]), 'success-rate');
+    });
+
+    it('passes if they do so at both, or only a few do', () => {
+      assert.equal(releaseAfter(20_000, [100, 55, 100], [100, 50, 100]), 'finishing');
+      assert.equal(releaseAfter(20_000, [9_000, 9_000, 9_000], [9_000, 8_500, 9_000]), 'finishing');
+      assert.equal(releaseAfter(20_000, [0, 0, 0], [100, 70, 100]), 'finishing');
+    });
+
+    it('goes on until the requests that are open have had their timeout', () => {
+      const states = [20_000, 70_000].map((afterMs) => releaseAfter(afterMs, [50, 50, 50], [100, 50, 50]));
+      assert.deepEqual(states, ['keeping', 'finishing']);
+    });
+  });
 
   it('waits for a full period of measurements after a change of the leader', () => {
     const store = routed();

@@ -169,6 +169,8 @@ export function createAccessCounts() {
   const byTask = new Map<string, CountersByTask>();
   const grpcServices = new Set<string>();
   let judged: readonly string[] = [];
+  let readyIds: ReadonlySet<string> | undefined;
+  const hasLeft = (task: string) => !task.startsWith('<') && readyIds?.has(idInTaskName(task)) === false;
   function count(lines: string, totals: Map<string, ServiceCounters>): void {
     for (const [, service = '', task = '', status = '', end = '', ...rest] of lines.matchAll(RECORD)) {
       const [connectMs, responseMs, grpcStatus] = rest;
@@ -195,13 +197,15 @@ export function createAccessCounts() {
         error,
         waitedMs,
       };
+      if (isForTask(record) && error !== 'client')
+        outcomes[isFailure(record) ? 'failures' : 'successes'] += 1;
+      if (task === LOGIN_ANSWER && record.status >= 500) outcomes.failures += 1;
+      // The stop of a task cuts its streams and long polls, which says nothing about its version.
+      if (isFailure(record) && hasLeft(task)) continue;
       rememberAnswer(
         lastFailures.getOrInsertComputed(service, () => new Map()),
         record,
       );
-      if (isForTask(record) && error !== 'client')
-        outcomes[isFailure(record) ? 'failures' : 'successes'] += 1;
-      if (task === LOGIN_ANSWER && record.status >= 500) outcomes.failures += 1;
       if (tasks !== undefined) countTask(tasks, record);
     }
   }
@@ -222,6 +226,13 @@ export function createAccessCounts() {
     judge(names: readonly string[]): readonly string[] {
       judged = names;
       return names.filter((name) => grpcServices.has(name));
+    },
+    /** Sets the tasks that get requests. A new daemon cannot tell when the others have left, and forgets their answers. */
+    setReadyTasks(ids: ReadonlySet<string>) {
+      const isFirst = readyIds === undefined;
+      readyIds = ids;
+      for (const tasks of isFirst ? lastFailures.values() : [])
+        for (const task of tasks.keys()) if (hasLeft(task)) tasks.delete(task);
     },
     /** From now on, counts the requests by task only for these services. */
     countTasks(names: readonly string[], nowMs: number) {

@@ -9,6 +9,7 @@ import {
 import { taskName } from '../../../../lib/identifiers.ts';
 import { mainContainerOf } from '../../../../lib/services/sidecars.ts';
 import { expandTemplate } from '../../../../lib/services/task-template.ts';
+import { isSystemPath } from '../../../../lib/services/volume-mounts.ts';
 import { normalizePath } from '../../../../lib/text/normalize-path.ts';
 import { containerVolumes } from '../../../launch/request/container-request.ts';
 import { changedFiles, versionsWanted } from '../../../launch/secrets/wanted-files.ts';
@@ -87,12 +88,21 @@ export interface StoredTask {
   readonly fileVersions?: readonly string[];
 }
 
-/** Returns the wait that makes a task check its named volumes before its next start; null if it has none. */
-export function firstVolumeWait({ spec }: Task): VolumeWait | null {
-  const hasVolumes = mainContainerOf(spec).mounts.some(
+/** Returns the paths of the node in which the task may keep data. */
+export function writtenPaths({ spec }: Task): readonly string[] {
+  return mainContainerOf(spec).mounts.flatMap((mount) =>
+    mount.kind === 'bind' && !mount.readOnly && !isSystemPath(mount.source)
+      ? normalizePath(mount.source)
+      : [],
+  );
+}
+
+/** Returns the wait that makes a task check its named volumes and written paths before its next start; null without any. */
+export function firstVolumeWait(task: Task): VolumeWait | null {
+  const hasVolumes = mainContainerOf(task.spec).mounts.some(
     (mount) => mount.kind === 'volume' && mount.source !== '',
   );
-  return hasVolumes ? { reason: '', untilMs: 0 } : null;
+  return hasVolumes || writtenPaths(task).length > 0 ? { reason: '', untilMs: 0 } : null;
 }
 
 export function newRecord(

@@ -57,7 +57,13 @@ function counted(taskId: string, requests: number, errors: number): Load {
 
 function serviceAt(
   seconds: number,
-  { tasks = [running('n1', 0)], nodes = [node('n1'), node('n2')], leadingSince = -50, stored = web },
+  {
+    tasks = [running('n1', 0)],
+    nodes = [node('n1'), node('n2')],
+    leadingSince = -50,
+    stored = web,
+    slowAt = -50,
+  },
   reports?: readonly (readonly [nodeId: string, seconds: number, load?: Load])[],
 ) {
   const store = modelStore([
@@ -73,7 +79,10 @@ function serviceAt(
     recorder.record(store.view, nodeId, { sampledAtMs: at(sampledAt), services }, at(sampledAt));
   }
   const loads = reports && { loads: recorder.windows };
-  const context = { nowMs: at(seconds), newId, leadingSinceMs: at(leadingSince), ...loads };
+  const applied = {
+    at: () => ({ behind: [], absent: [], refusals: [], unserved: [], slowAtMs: at(slowAt) }),
+  };
+  const context = { nowMs: at(seconds), newId, leadingSinceMs: at(leadingSince), applied, ...loads };
   for (let pass = 0; pass < 2; pass++) apply(store, decideUpdate(store.view, context).changes);
   return webOf(store);
 }
@@ -131,6 +140,16 @@ describe('an update of a site', () => {
 
   it('waits for a node that has not', () => {
     assert.equal(stateAt(5, {}, from('n1', 4)), 'updating');
+    assert.equal(stateAt(5, {}, [...from('n1', 4), ...from('n2', 2)]), 'updating');
+  });
+
+  it('is watched for longer if a node got its routes late, but not for ever', () => {
+    const stateWith = (seconds: number, slowAt: number) =>
+      stateAt(seconds, { slowAt }, [...from('n1', seconds), ...from('n2', seconds)]);
+    assert.deepEqual(
+      [stateWith(13, 4), stateWith(14, 4), stateWith(60, 60), stateWith(70, 70)],
+      ['updating', 'completed', 'updating', 'completed'],
+    );
   });
 
   it('waits for the first reports to a new leader, however late they are', () => {
@@ -347,6 +366,25 @@ describe('an update of a site', () => {
       );
     });
 
+    it('remembers that it has worked when the leader is lost', () => {
+      const stored = serviceAt(2, { nodes: [leader, node('n2')] }, [['n2', 2, counted('on-n1', 5, 0)]]);
+      assert.equal(stateAt(100, { nodes, stored, leadingSince: 4 }, [['n1', 100]]), 'completed');
+    });
+
+    it('takes no proof from an old task that still runs there', () => {
+      const stored = { ...web, spec: { ...web.spec, mode: { kind: 'global' } } } as const;
+      const tasks = [{ ...running('n1', 0), slot: 0 }, task('stays', first, { slot: 0, nodeId: 'n2' })];
+      const down = { ...silent('n2', 3), status: { ...silent('n2', 3).status, state: 'down' } } as const;
+      const reports = [['n2', 1, counted('stays', 5, 0)], ...from('n1', 100)] as const;
+      const { message } =
+        serviceAt(100, { nodes: [leader, down], stored, tasks }, reports).updateStatus ?? {};
+      assert.match(message ?? '', /at node n2 are not known/);
+    });
+
+    it('does not wait for one that this leader has never heard', () => {
+      assert.equal(stateAt(100, { nodes }, [['n1', 100, counted('old', 5, 0)]]), 'completed');
+    });
+
     it('does not wait for one that had none', () => {
       const reports = [
         ['n2', 1],
@@ -372,6 +410,10 @@ describe('an update of a site', () => {
       [stateWith(5, 22), stateWith(5, 7), stateWith(700, 7)],
       ['completed', 'updating', 'paused'],
     );
+    const stateAfter = (seconds: number, earlier: Load) =>
+      stateAt(seconds, {}, [['n2', -1, earlier], ['n2', seconds, ended(20, 7)], ...from('n1', seconds)]);
+    assert.equal(stateAfter(700, ended(19, 7)), 'updating', 'the record may be on its way');
+    assert.equal(stateAfter(5, { records: 7, tasks: [] }), 'updating', 'the first requests of a task');
   });
 
   it('waits for a node whose disk has failed', () => {

@@ -97,6 +97,7 @@ describe('a deploy', () => {
     };
     await app.deploy({ services: { old: { image: 'old:1', ...site } } });
     const { id } = await app.deploy({ services: { next: { image: 'next:1', ...site } } }, { prune: true });
+    let leadingSinceMs = 0;
     const decideWith = (nodeId: string, errors: number) =>
       app.store((view, context) => {
         const recorder = createLoadRecorder();
@@ -106,11 +107,15 @@ describe('a deploy', () => {
           tasks: view.tasksOfService(serviceId).map((task) => ({ taskId: task.id, requests })),
         }));
         recorder.record(view, nodeId, { sampledAtMs: context.nowMs, services }, context.nowMs);
-        return { ...decideDeploys(view, { ...context, loads: recorder.windows }), result: undefined };
+        return {
+          ...decideDeploys(view, { ...context, leadingSinceMs, loads: recorder.windows }),
+          result: undefined,
+        };
       });
     const [{ nodeId: survivor } = assert.fail()] = app.view.tasksOfService(app.service('next').id);
     const lost = [...app.view.nodes.values()].find((node) => node.id !== survivor) ?? assert.fail();
     decideWith(lost.id, 2);
+    leadingSinceMs = app.service('next').visitedAtMs ?? assert.fail();
     app.store((_view, { nowMs }) => {
       const status = { ...lost.status, state: 'down', downSinceMs: nowMs } as const;
       const description = { ...(lost.description ?? assert.fail()), webServer: 'HAProxy 2.6' };

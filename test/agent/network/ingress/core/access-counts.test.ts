@@ -18,6 +18,23 @@ describe('the counts of web requests', () => {
     assert.deepEqual([other?.service, other?.errors.size], ['', 0]);
   });
 
+  it('do not blame a task for the streams and long polls that its stop cuts', () => {
+    const counts = createAccessCounts();
+    const cuts = (task: string) => record('shop', task, 200, 'SD', 3) + record('shop', task, 503, '--', 3);
+    counts.add(cuts('shop.1.recalled') + cuts('shop.3.new'));
+    counts.countTasks(['shop'], 1);
+    counts.setReadyTasks(new Set(['old', 'new']));
+    counts.add(record('shop', 'shop.2.old', 200, '--', 3) + record('shop', 'shop.2.old', 500, '--', 3));
+    counts.setReadyTasks(new Set(['new']));
+    counts.add(cuts('shop.2.old'));
+    assert.deepEqual(counts.lastAnswers('shop'), [
+      { taskId: 'new', requests: 2, errors: 2 },
+      { taskId: 'old', requests: 2, errors: 1 },
+    ]);
+    const { records, tasks } = counts.readTasks(() => true).get('shop') ?? assert.fail();
+    assert.deepEqual([records, tasks.get('old')?.errors, counts.read()[0]?.outcomes.failures], [4, 1, 7]);
+  });
+
   it('are grouped by task for services whose task counts are requested', () => {
     const counts = createAccessCounts();
     const read = (...live: string[]) => {
