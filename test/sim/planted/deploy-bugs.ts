@@ -204,6 +204,18 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
     ],
   },
   {
+    name: 'starts a renamed writer on a path that the old one still has',
+    features: ['edits'],
+    rule: 'one writer: ',
+    replacements: [
+      {
+        module: 'agent/swarm/worker/check-volumes',
+        from: 'if (path !== undefined',
+        to: 'if (!isPlanted && path !== undefined',
+      },
+    ],
+  },
+  {
     name: 'runs a renamed writer with another command twice',
     features: ['edits'],
     rule: 'one writer: ',

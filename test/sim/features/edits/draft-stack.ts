@@ -208,6 +208,33 @@ export async function renameWriter(world: World, newStack?: string): Promise<voi
   await removeDraft(world);
 }
 
+/** Renames a service that writes to a path of its node. */
+export async function renameBoundWriter(world: World): Promise<void> {
+  const mounts = [{ kind: 'bind', source: '/srv/draft', target: '/data', readOnly: false }] as const;
+  const isWriter = ({ task }: { readonly task: Task }) => isSameData(task.spec.container.mounts, mounts);
+  const node = world.view?.nodes
+    .values()
+    .find(({ spec, status }) => spec.availability === 'active' && status.state === 'ready');
+  if (node === undefined) return;
+  const fileWith = (name: string) =>
+    edited(requestOf(world, 'draft_key'), (spec) => {
+      const { task } = withContainer(spec, { mounts, stopGracePeriodMs: 3_000 });
+      const placement = { ...task.placement, constraints: [`node.id==${node.id}`] };
+      return [{ ...spec, name, task: { ...task, placement } }];
+    });
+  let hasOverlap = false;
+  const stopWatching = world.containerStarts.add(({ keeper }, container) => {
+    hasOverlap ||= isWriter(container) && runningContainers(keeper).some(isWriter);
+  });
+  await runClient(world, `stack deploy --prune ${STACK}, with a renamed writer`, async (context) => {
+    await deployAndWait(context, fileWith('draft_db'));
+    await deployAndWait(context, { ...fileWith('draft_pg'), prune: true });
+    assert.ok(!hasOverlap, 'one writer: a renamed service starts while the old one stops');
+  });
+  stopWatching();
+  await removeDraft(world);
+}
+
 export function renameStack(world: World): Promise<void> {
   return renameWriter(world, 'sketch');
 }

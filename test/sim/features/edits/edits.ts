@@ -21,6 +21,7 @@ import { servicesOf } from '../../cluster/world.ts';
 import {
   breakWorkingSite,
   removeAndDeployAgain,
+  renameBoundWriter,
   renameStack,
   renameWriter,
   repairNewService,
@@ -152,7 +153,7 @@ export const EDITS: Feature = {
       calmCommands: [
         () => removeAndDeployAgain(world),
         () => world.inputs.chance.pick([repairNewService, breakWorkingSite, renameWriter])(world),
-        () => world.inputs.chance.pick([renameStack, rollBackAfterMaintenance])(world),
+        () => world.inputs.chance.pick([renameStack, renameBoundWriter, rollBackAfterMaintenance])(world),
         async () => {
           if (await outgrowVolume(world)) counts['updates of an only writer']++;
         },
