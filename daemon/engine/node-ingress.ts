@@ -296,7 +296,7 @@ async function loadOf(
   const liveTaskIds = new Set(state?.backends.map(({ id }) => id));
   // In this order, a request that ends between two reports has its record in the second of them, or in a later one.
   const counted = await accessLog.requestsByTask(names, (id) => liveTaskIds.has(id));
-  const activity = names.length === 0 ? [] : await ingress.activityOfServices(new Set(names));
+  const activity = names.length === 0 ? [] : await ingress.activityOfServices(services);
   return new Map(
     services.map(({ id, name }) => {
       const {

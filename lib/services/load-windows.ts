@@ -74,8 +74,8 @@ export function addTotals(left: ProxyTotals, right: ProxyTotals): ProxyTotals {
 }
 
 export interface NodeWindow {
-  /** When the last report came. */
-  readonly receivedAtMs: number;
+  /** When the node began to read its last report. */
+  readonly readAtMs: number;
   /** The time from which the requests at this node are counted. */
   readonly sinceMs: number;
   /** When it last reported new or open requests. */

@@ -204,7 +204,7 @@ function haveSitesPassed(scope: DeployPass): boolean {
   for (const service of succeedingSites(scope.view, deploy)) {
     const { isWatching, doubt, failure } = judgeNewSite(
       { ...scope, service },
-      successionAtMs(scope.view, service),
+      successionAtMs(scope.view, service, deploy),
     );
     if (failure !== undefined) {
       const failed = { kind: 'failed', message: failure, help: '' } as const;

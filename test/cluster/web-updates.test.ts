@@ -123,6 +123,16 @@ describe('the update of a site', { skip, concurrency: true }, () => {
     assert.match(await update, /update paused: the new version failed/);
   });
 
+  it('of a login service is judged by the questions about other sites', async () => {
+    await createSite('login', '--update-failure-action=rollback');
+    await createSite('guarded', '--domain-login=http://login:8080/');
+    await statusesDuring('guarded', async () => {
+      await service('update', '--force', 'login');
+      const error = await failedUpdate('login', '--update-monitor=20s', '--env-add=STATUS=500');
+      assert.match(error, /rolled back: the new version failed/);
+    });
+  });
+
   it('fails again when it is repeated with a version that fails its requests', async () => {
     await createSite('again');
     await statusesDuring('again', async () => {

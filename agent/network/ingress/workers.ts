@@ -1,3 +1,4 @@
+import type { BalancerItem } from '../../../lib/domain/assignment.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { CERTIFICATE_LIST_FILE, mapFileName } from './core/configuration.ts';
 import {
@@ -7,6 +8,7 @@ import {
   type MapContent,
   type MapFile,
 } from './core/ingress-plan.ts';
+import { isLoginBackendOf } from './core/login-step.ts';
 import { activityOf, type StatisticsRow, type TaskActivity } from './core/silent-tasks.ts';
 import { SHOW_SWITCHES_COMMAND, withSwitches } from './core/switched-protocols.ts';
 import { changedBackends, removalCommands, requestTexts, workerCommands } from './core/worker-commands.ts';
@@ -34,7 +36,9 @@ export interface Workers {
   forget(): void;
   openRequests(): Promise<ReadonlyMap<string, number>>;
   /** Returns the counts of all workers by the name of the task. Interim statuses are no responses here. */
-  activityOfServices(services: ReadonlySet<string>): Promise<ReadonlyMap<string, TaskActivity>>;
+  activityOfServices(
+    services: readonly Pick<BalancerItem, 'id' | 'name'>[],
+  ): Promise<ReadonlyMap<string, TaskActivity>>;
   /** Returns the counts of the current worker by the name of the task, for the backends with open requests. */
   activity(): Promise<ReadonlyMap<string, TaskActivity>>;
   /** HAProxy 2.7 and later answer when they have loaded the configuration, and earlier versions at once. */
@@ -129,7 +133,9 @@ export function connectWorkers(socketPath: string): Workers {
       return open;
     },
     async activityOfServices(services) {
-      const isWanted = (backend: string): boolean => services.has(backend.split(':')[0] ?? '');
+      const names = new Set(services.map(({ name }) => name));
+      const isWanted = (backend: string): boolean =>
+        names.has(backend.split(':')[0] ?? '') || services.some(({ id }) => isLoginBackendOf(backend, id));
       const statistics = await askAll(async (pid) => {
         const servers = cachedStates.get(pid)?.servers ?? parseServers(await ask(pid, 'show backend'), '');
         return [...servers.keys()].filter(isWanted).map(serversCommand);

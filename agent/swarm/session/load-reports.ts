@@ -19,17 +19,22 @@ export interface LoadReports {
 
 export function createLoadReports(read: ReadLoad, clock: Clock): LoadReports {
   let load: NodeLoad | undefined;
+  let startedAtMs = 0;
   let isMeasuring = false;
   let isReading = false;
   const sample = async (serviceIds: readonly string[]): Promise<void> => {
+    const atMs = clock.nowMs();
     const services = await read(serviceIds);
+    startedAtMs = atMs;
     load = { sampledAtMs: clock.nowMs(), services };
   };
   return {
     take() {
       const taken = load;
       load = undefined;
-      return taken === undefined ? {} : { load: taken };
+      return taken === undefined
+        ? {}
+        : { load: { ...taken, ageMs: Math.max(0, clock.nowMs() - startedAtMs) } };
     },
     ask(serviceIds, nextMs) {
       if (isReading || (serviceIds.length === 0 && !isMeasuring)) return;

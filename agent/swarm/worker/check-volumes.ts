@@ -1,3 +1,4 @@
+import { isWithin } from '../../../lib/backups/host-paths.ts';
 import type { Clock } from '../../../lib/seams.ts';
 import type { VolumeWait } from '../../volumes/core/wanted-volume.ts';
 import type { VolumeClaims } from '../../volumes/volume-claims.ts';
@@ -29,21 +30,25 @@ function overlapWait(context: VolumeCheckContext, names: readonly string[]): Vol
   return null;
 }
 
-/** Services often share a path of the node, so a task only waits for one that is removed, which may be its earlier name. */
-function pathWait({ records, clock }: VolumeCheckContext, { task }: TaskRecord): VolumeWait | null {
+/** Services often share a path of the node, so a task only waits for removed tasks, as that of its earlier name is. */
+function pathWait(
+  { records, clock, hasAssignments }: VolumeCheckContext,
+  { task }: TaskRecord,
+): VolumeWait | null {
   const paths = writtenPaths(task);
-  const removed = records
-    .values()
-    .filter((other) => other.removed || other.task.desiredState === 'REMOVE')
-    .filter((other) => other.task.serviceId !== task.serviceId);
-  for (const other of removed.flatMap((main) => [main, ...main.sidecars])) {
-    const path = writtenPaths(other.task).find((one) => paths.includes(one));
-    const { name, isStopping } = volumeUser(other);
-    if (path !== undefined && isStopping?.())
-      return {
-        reason: `waiting for ${name} to stop: it writes to ${path}`,
-        untilMs: clock.nowMs() + CHECK_AGAIN_MS,
-      };
+  const isShared = (path: string) => paths.some((own) => isWithin(own, path) || isWithin(path, own));
+  const untilMs = clock.nowMs() + CHECK_AGAIN_MS;
+  for (const main of records.values().filter((other) => other.task.serviceId !== task.serviceId)) {
+    const isRemoved = main.removed || main.task.desiredState === 'REMOVE';
+    for (const other of [main, ...main.sidecars]) {
+      const path = writtenPaths(other.task).find(isShared);
+      if (path === undefined) continue;
+      const { name, isStopping } = volumeUser(other);
+      if (isRemoved && isStopping?.())
+        return { reason: `waiting for ${name} to stop: it writes to ${path}`, untilMs };
+      if (!hasAssignments && task.runningSinceMs === undefined && other.container?.exit === null)
+        return { reason: `waiting for the managers to confirm that ${name} shares ${path}`, untilMs };
+    }
   }
   return null;
 }

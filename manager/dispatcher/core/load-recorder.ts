@@ -53,6 +53,7 @@ export interface LoadRecorder {
 
 /** The last report of a node about a service, with the values calculated from it. */
 interface NodeReport extends NodeWindow {
+  readAtMs: number;
   receivedAtMs: number;
   visitedAtMs?: number;
   unloggedSinceMs?: number | undefined;
@@ -121,7 +122,12 @@ export function createLoadRecorder(): LoadRecorder {
       for (const service of load.services) {
         const window = windows.get(service.serviceId);
         if (window === undefined) continue;
-        recordService(window, view, { nodeId, sampledAtMs: load.sampledAtMs, nowMs }, service);
+        recordService(
+          window,
+          view,
+          { nodeId, sampledAtMs: load.sampledAtMs, ageMs: load.ageMs ?? 0, nowMs },
+          service,
+        );
         const last = window.samples.at(-1);
         if (last === undefined || nowMs - last.atMs >= SAMPLE_MS)
           takeSample(window, view, service.serviceId, nowMs);
@@ -149,6 +155,7 @@ interface ReportSource {
   readonly nodeId: string;
   /** By the clock of the node. */
   readonly sampledAtMs: number;
+  readonly ageMs: number;
   readonly nowMs: number;
 }
 
@@ -174,6 +181,7 @@ function recordService(
   report.requests = new Map();
   report.countedForMs = countedForMs;
   report.receivedAtMs = nowMs;
+  report.readAtMs = nowMs - source.ageMs;
   report.open = 0;
   for (const { taskId, requests } of load.tasks) {
     if (requests === undefined) continue;
@@ -259,6 +267,7 @@ function lastAnswersAfter(before: Answers | undefined, added: Answers): Answers 
 
 function newReport(window: ServiceRecord, source: ReportSource, isFromEarlierLeader: boolean): NodeReport {
   return {
+    readAtMs: source.nowMs,
     receivedAtMs: source.nowMs,
     sinceMs: isFromEarlierLeader ? source.nowMs : window.requestedAtMs,
     firstAtMs: source.nowMs,

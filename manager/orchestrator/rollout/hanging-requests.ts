@@ -4,9 +4,13 @@ import { isSilent } from '../../../lib/cluster/nodes.ts';
 import { isWanted, type Release, type Task } from '../../../lib/domain/objects.ts';
 import {
   type Answers,
+  addCounts,
   addTotals,
   MIN_HANGING_REQUESTS,
+  NO_REQUESTS,
   NO_TOTALS,
+  type ProxyTotals,
+  requestsSince,
 } from '../../../lib/services/load-windows.ts';
 import { isOfRelease, isSignificant } from '../../../lib/services/release.ts';
 import { type ServicePass, waitsUntil } from '../pass.ts';
@@ -50,31 +54,56 @@ export function hangingRequests(scope: ServicePass, tasks: readonly Task[]): Han
 /** The share of requests without an answer may vary by this much, for example with the networks of the visitors. */
 const USUAL_SPREAD = 0.1;
 
+interface Unanswered extends ProxyTotals {
+  /** The number of requests that have ended without an answer. */
+  readonly left: number;
+}
+
+function unansweredAt({ context, service }: ServicePass, tasks: readonly Task[]): Unanswered {
+  const window = context.loads?.get(service.id);
+  const versions = [...new Set(tasks.map(({ specVersion }) => specVersion))];
+  const totals = versions
+    .map((version) => window?.versions?.get(version) ?? NO_TOTALS)
+    .reduce(addTotals, NO_TOTALS);
+  const { requests, responseTimes } = versions
+    .map((specVersion) =>
+      window === undefined ? NO_REQUESTS : requestsSince(window, { sinceMs: 0, specVersion }),
+    )
+    .reduce((sum, counts) => addCounts(sum, counts), NO_REQUESTS);
+  // Both are too low: each open stream hides one in the totals, and the log only counts since the leader has asked.
+  const logged = responseTimes.reduce((rest, count) => rest - count, requests);
+  // Nodes of 0.4.0 report no totals.
+  const others = Math.max(0, requests - totals.ended);
+  const all = addTotals(totals, { sent: others, answered: others, ended: others });
+  return { ...all, left: Math.max(0, totals.ended - totals.answered, logged) };
+}
+
 /**
- * Returns the requests of a release, with those as errors that are without an answer beyond the share at the old version,
- * because visitors also leave good long polls. Returns undefined unless there are clearly more. `kind` selects all
- * requests, or only those that have ended.
+ * Returns the requests of a release, with those as errors that have no answer beyond the share at the old version, because
+ * visitors also leave good long polls. Returns undefined unless there are clearly more.
  */
 export function extraUnanswered(
   scope: ServicePass,
   release: Release,
-  kind: 'sent' | 'ended',
+  which: 'ended' | 'also open',
 ): Answers | undefined {
-  const { view, context, service } = scope;
-  const totals = context.loads?.get(service.id)?.versions;
-  const answersOf = (isNew: boolean): Answers => {
-    const tasks = view
-      .tasksOfService(service.id)
-      .filter((task) => isWanted(task) && isOfRelease(release, task) === isNew);
-    const versions = [...new Set(tasks.map(({ specVersion }) => specVersion))];
-    const sum = versions.map((version) => totals?.get(version) ?? NO_TOTALS).reduce(addTotals, NO_TOTALS);
-    return { requests: sum[kind], errors: Math.max(0, sum[kind] - sum.answered) };
-  };
-  const [old, { requests, errors }] = [answersOf(false), answersOf(true)];
-  // The fewer requests the old version had, the closer this is to a half.
-  const expected = (requests * (old.errors + 1)) / (old.requests + 2);
-  const extra = Math.round(errors - expected);
+  const tasks = scope.view.tasksOfService(scope.service.id).filter(isWanted);
+  const old = unansweredAt(
+    scope,
+    tasks.filter((task) => !isOfRelease(release, task)),
+  );
+  const { sent, answered, left } = unansweredAt(
+    scope,
+    tasks.filter((task) => isOfRelease(release, task)),
+  );
+  // The share of a new version is of all its requests, because the first long polls to end are those that were left.
+  const errors = which === 'ended' ? left : sent - answered;
+  const [oldErrors, oldRequests] =
+    which === 'ended' ? [old.left, old.ended] : [old.sent - old.answered, old.sent];
+  // The fewer requests the old version had, the closer its share is to a half.
+  const expected = (sent * (Math.max(0, oldErrors) + 1)) / (oldRequests + 2);
+  const extra = Math.min(sent, Math.round(errors - expected));
   const isClear =
-    extra >= Math.max(MIN_HANGING_REQUESTS, requests * USUAL_SPREAD) && isSignificant(errors, expected);
-  return isClear ? { requests, errors: extra } : undefined;
+    extra >= Math.max(MIN_HANGING_REQUESTS, sent * USUAL_SPREAD) && isSignificant(errors, expected);
+  return isClear ? { requests: sent, errors: extra } : undefined;
 }

@@ -138,8 +138,8 @@ export function unknownRequests(scope: ServicePass, doneAtMs: number): MissingRe
   const sampledAtMs = window?.samples.at(-1)?.atMs ?? 0;
   // A node that has just joined or returned, or whose record is just late, gets the whole time.
   const missingSinceMsOf = ({ id }: Node): number | undefined => {
-    const { receivedAtMs = -Infinity, unloggedSinceMs } = window?.nodes.get(id) ?? {};
-    return receivedAtMs < dueAtMs ? (window?.missingSinceMs.get(id) ?? sampledAtMs) : unloggedSinceMs;
+    const { readAtMs = -Infinity, unloggedSinceMs } = window?.nodes.get(id) ?? {};
+    return readAtMs < dueAtMs ? (window?.missingSinceMs.get(id) ?? sampledAtMs) : unloggedSinceMs;
   };
   const unheard = [
     ...[...view.nodes.values()].filter(countsRequests).flatMap((node) => {

@@ -188,7 +188,7 @@ function reasonToWait(scope: ReleasePass): string | undefined {
   const { release } = scope;
   // The timeouts of the first requests then have had the time to show in the numbers.
   const timedOutAtMs = release.sinceMs + MAX_HANGING_MS + CATCH_UP_MS;
-  if (extraUnanswered(scope, release, 'sent') !== undefined && waitsUntil(scope, timedOutAtMs))
+  if (extraUnanswered(scope, release, 'also open') !== undefined && waitsUntil(scope, timedOutAtMs))
     return 'many of its requests have no answer yet';
   return unknownRequests(scope, stepEndMs(scope))?.reason;
 }

@@ -277,19 +277,19 @@ describe('the analysis of a canary release', () => {
 
   /** Returns the load that the leader has measured since this time. */
   function loadsOf(
-    counts: { requests: number; errors?: number; slow?: number },
+    counts: { requests: number; errors?: number; slow?: number; left?: number },
     sinceMs: number,
-    receivedAtMs = Number.MAX_SAFE_INTEGER,
+    readAtMs = Number.MAX_SAFE_INTEGER,
   ): LoadWindows {
-    const { requests, errors = 0, slow = 0 } = counts;
+    const { requests, errors = 0, slow = 0, left = 0 } = counts;
     const responseTimes = RESPONSE_BOUNDS_MS.map((bound) =>
-      bound === 100 ? requests - slow : bound === 2_500 ? slow : 0,
+      bound === 100 ? requests - slow - left : bound === 2_500 ? slow : 0,
     ).concat(0);
     const totals = { requests, errors, responseTimes, atMs: Number.MAX_SAFE_INTEGER };
     const window: LoadWindow = {
       ...{ completeSinceMs: undefined, silentNodes: [], missingSinceMs: new Map() },
       samples: [{ atMs: START, ready: 0, measured: 0, cpus: 0, memoryBytes: 0 }],
-      nodes: new Map([['n1', { receivedAtMs, sinceMs, totals: new Map() }]]),
+      nodes: new Map([['n1', { readAtMs, sinceMs, totals: new Map() }]]),
       tasks: new Map([['new', { specVersion: 2, history: [totals], byNode: new Map() }]]),
     };
     return new Map([['web', window]]);
@@ -405,10 +405,10 @@ describe('the analysis of a canary release', () => {
 
   describe('of a version that answers only some of its requests', () => {
     type Totals = readonly [sent: number, answered: number, ended: number];
-    function releaseAfter(afterMs: number, old: Totals, next: Totals) {
+    function releaseAfter(afterMs: number, old: Totals, next: Totals, left = next[2] - next[1]) {
       const store = routed({ ...BLUE_GREEN, keepMs: 20_000 });
       advance(store, 5_000);
-      const window = loadsOf({ requests: next[2] }, START).get('web') ?? assert.fail();
+      const window = loadsOf({ requests: next[2], left }, START).get('web') ?? assert.fail();
       const versions = new Map(
         [old, next].map(([sent, answered, ended], index) => [index + 1, { sent, answered, ended }]),
       );
@@ -420,12 +420,17 @@ describe('the analysis of a canary release', () => {
     it('is rolled back if far more visitors give up than at the old one', () => {
       assert.equal(releaseAfter(20_000, [50, 50, 50], [100, 50, 100]), 'success-rate');
       assert.equal(releaseAfter(20_000, [5, 5, 5], [100, 50, 100]), 'success-rate');
+      assert.equal(releaseAfter(20_000, [50, 50, 50], [150, 100, 100], 50), 'success-rate', 'beside streams');
     });
 
     it('passes if they do so at both, or only a few do', () => {
       assert.equal(releaseAfter(20_000, [100, 55, 100], [100, 50, 100]), 'finishing');
       assert.equal(releaseAfter(20_000, [9_000, 9_000, 9_000], [9_000, 8_500, 9_000]), 'finishing');
       assert.equal(releaseAfter(20_000, [0, 0, 0], [100, 70, 100]), 'finishing');
+    });
+
+    it('is not judged by the first long polls, of which only those have ended that were left', () => {
+      assert.equal(releaseAfter(20_000, [1_000, 800, 1_000], [200, 0, 25]), 'keeping');
     });
 
     it('goes on until the requests that are open have had their timeout', () => {

@@ -40,7 +40,7 @@ const LOGIN_ANSWER = '<lua.login_answer>';
 const NO_SERVICE = '-';
 const ABSENT = '-1';
 const RECORD =
-  /"service":"([^"]*)","task":"([^"]*)","status":(-?\d+),"end":"(..)","connectMs":(-?\d+),"responseMs":(-?\d+)(?:,"isGrpc":true,"grpcStatus":(-?\d+))?/g;
+  /"(service|login|errorPage)":"([^"]*)","task":"([^"]*)","status":(-?\d+),"end":"(..)","connectMs":(-?\d+),"responseMs":(-?\d+)(?:,"isGrpc":true,"grpcStatus":(-?\d+))?/g;
 
 /** Returns why a response was incomplete, from HAProxy's termination state (section 8.5 of its manual). */
 export function errorOf(end: string, task: string): RequestError | undefined {
@@ -168,17 +168,19 @@ export function createAccessCounts() {
   const lastFailures = new Map<string, LastFailures>();
   const byTask = new Map<string, CountersByTask>();
   const grpcServices = new Set<string>();
+  /** Never read, because the request that has caused a question is counted for its site. */
+  const ofQuestions = newCounters();
   let judged: readonly string[] = [];
   let readyIds: ReadonlySet<string> | undefined;
   const hasLeft = (task: string) => !task.startsWith('<') && readyIds?.has(idInTaskName(task)) === false;
   function count(lines: string, totals: Map<string, ServiceCounters>): void {
-    for (const [, service = '', task = '', status = '', end = '', ...rest] of lines.matchAll(RECORD)) {
+    for (const [, kind, service = '', task = '', status = '', end = '', ...rest] of lines.matchAll(RECORD)) {
       const [connectMs, responseMs, grpcStatus] = rest;
       if (grpcStatus !== undefined) grpcServices.add(service);
-      const { statuses, errors, responseSeconds, outcomes } = totals.getOrInsertComputed(
-        service === NO_SERVICE ? '' : service,
-        newCounters,
-      );
+      const { statuses, errors, responseSeconds, outcomes } =
+        kind === 'service'
+          ? totals.getOrInsertComputed(service === NO_SERVICE ? '' : service, newCounters)
+          : ofQuestions;
       if (status !== ABSENT) increase(statuses, `${status.charAt(0)}xx`);
       const error = end === CUT_END ? CUT_ERRORS[status] : errorOf(end, task);
       if (error !== undefined) increase(errors, error);
@@ -189,7 +191,8 @@ export function createAccessCounts() {
       // Until HAProxy reads their status, calls say nothing in favour of a new version.
       const isUnread =
         grpcStatus === ABSENT && status === '200' && error === undefined && judged.includes(service);
-      if (isUnread) continue;
+      // An error page may have the status that it stands for.
+      if (isUnread || kind === 'errorPage') continue;
       const record = {
         task,
         status: Number(status),

@@ -160,6 +160,8 @@ export function mapFileName(file: MapFile): string {
   return `${file}.map`;
 }
 
+const ANSWER_LOG_FIELDS = '"task":"%s","status":%ST,"end":"%ts","connectMs":%Tc,"responseMs":%Tr';
+
 /**
  * The fields of an access log record. `access-counts.ts` parses the second and third line. Client-supplied text is
  * escaped, so it cannot imitate a field. Only built-in backends begin with a colon,
@@ -167,7 +169,7 @@ export function mapFileName(file: MapFile): string {
  */
 const LOG_FORMAT = [
   '{"timeMs":%Ts%ms',
-  '"service":"%[be_name,field(1,:)]","task":"%s","status":%ST,"end":"%ts","connectMs":%Tc,"responseMs":%Tr',
+  `"service":"%[be_name,field(1,:)]",${ANSWER_LOG_FIELDS}`,
   GRPC_LOG_FIELDS,
   '"durationMs":%Ta,"client":"%[src]","host":"%[var(txn.host),json(utf8s)]"',
   '"method":"%HM","path":"%[var(txn.path),json(utf8s)]","protocol":"%HV"',
@@ -177,11 +179,12 @@ const LOG_FORMAT = [
 /** For connections that end before a request, such as those without valid TLS. */
 const ERROR_LOG_FORMAT = '{"timeMs":%Ts%ms,"client":"%[src]","error":"%[fc_err_str,json(utf8s)]"}';
 
-const LOG_LINES = [
-  'log fd@1 len 8192 format raw local0',
-  `log-format '${LOG_FORMAT}'`,
-  `error-log-format '${ERROR_LOG_FORMAT}'`,
-];
+/** For the questions to a login service, and for error pages. */
+const QUESTION_LOG_FORMAT = `{"timeMs":%Ts%ms,"%[var(txn.question)]":"%[srv_name,field(1,.)]",${ANSWER_LOG_FIELDS}}`;
+
+const LOG_TARGET_LINE = 'log fd@1 len 8192 format raw local0';
+
+const LOG_LINES = [LOG_TARGET_LINE, `log-format '${LOG_FORMAT}'`, `error-log-format '${ERROR_LOG_FORMAT}'`];
 
 function bindLines({ hasIpv6 }: WebServerFacts, port: number, words: string): readonly string[] {
   return [`bind 0.0.0.0:${port}${words}`, ...(hasIpv6 ? [`bind [::]:${port} v6only${words}`] : [])];
@@ -401,7 +404,12 @@ function frontend(scheme: 'http' | 'https', facts: WebServerFacts, plan: Planned
 }
 
 function loginFrontend({ hasOwnUser }: WebServerFacts): string {
-  return section('frontend :login', [socketLine(LOGIN_SOCKET, hasOwnUser), ...LOGIN_FRONTEND_LINES]);
+  return section('frontend :login', [
+    socketLine(LOGIN_SOCKET, hasOwnUser),
+    LOG_TARGET_LINE,
+    `log-format '${QUESTION_LOG_FORMAT}'`,
+    ...LOGIN_FRONTEND_LINES,
+  ]);
 }
 
 /** Returns the sections that all services share. */

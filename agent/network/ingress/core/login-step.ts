@@ -20,6 +20,8 @@ const MAX_ANSWER_BYTES = 23_000;
 export const LOGIN_FRONTEND_LINES = [
   `http-request set-var(txn.route) req.fhdr(${BACKEND_HEADER})`,
   `http-request del-header ${BACKEND_HEADER}`,
+  'http-request set-var(txn.question) str(errorPage)',
+  'http-request set-var(txn.question) str(login) if { req.hdr(x-forwarded-method) -m found }',
   'use_backend :login:%[var(txn.route)]',
 ];
 
@@ -38,6 +40,11 @@ function backendKey(step: AskedService): string {
 
 export function loginBackend(step: AskedService): string {
   return `:login:${backendKey(step)}`;
+}
+
+/** Reports whether the backend has questions for the service. */
+export function isLoginBackendOf(backend: string, serviceId: string): boolean {
+  return backend.startsWith(`:login:${serviceId}-`);
 }
 
 /** No word of HAProxy can be empty, so each argument of the script begins with a sign that it skips. */

@@ -1,13 +1,19 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
+import { createAccessCounts } from '../../../../agent/network/ingress/core/access-counts.ts';
+import { masterSocketPath } from '../../../../agent/network/ingress/haproxy-process.ts';
+import { connectWorkers } from '../../../../agent/network/ingress/workers.ts';
 import type { IngressState } from '../../../../lib/domain/assignment.ts';
 import type { LoginStep, WebStep } from '../../../../lib/domain/objects.ts';
 import { DASHBOARD_SERVER_NAME } from '../../../../lib/ingress/swarm-settings.ts';
 import { certifyDockerServer } from '../../../../manager/ca/docker-access.ts';
 import { createRootAuthority } from '../../../../manager/ca/root-authority.ts';
 import { systemRandom } from '../../../../platform/system-clock.ts';
+import { eventually } from '../../../harness/eventually.ts';
 import { makeFolder } from '../../../harness/folder.ts';
 import { type IngressHost, startIngressHost, type WebRequest } from './ingress-namespace.ts';
 import { match, outcomeOf, PORT, receivedIn, routedState, skip, task } from './sites.ts';
@@ -21,10 +27,11 @@ const HTTPS_PORT = 8443;
 const H2C_PORT = 8082;
 
 describe('the steps and targets of a route', { skip }, () => {
+  const folder = makeFolder();
   let host: IngressHost;
 
   before(async () => {
-    host = startIngressHost(makeFolder());
+    host = startIngressHost(folder);
     for (const address of ['127.0.0.2', '127.0.0.3']) await host.serve(address, PORT);
     await host.serve('127.0.0.2', HTTPS_PORT, 'https');
     await host.serve('127.0.0.2', H2C_PORT, 'h2c');
@@ -180,6 +187,24 @@ describe('the steps and targets of a route', { skip }, () => {
     const tasks = addresses.map((address, slot) => task('sso', slot, address));
     return apply({ ...state, backends: [...state.backends, ...tasks] });
   };
+
+  it('count the questions to a login service for its tasks, and for no site', async () => {
+    await useLogin(LOGIN, ['127.0.0.2']);
+    await ask();
+    await ask('/', { headers: { cookie: 'user=ann' } });
+    const workers = connectWorkers(masterSocketPath({ folder: join(folder, 'web') } as never));
+    const activity = await workers.activityOfServices([{ id: 'sso', name: 'sso' }]);
+    assert.deepEqual(
+      [...activity.values()].map(({ requests, responses }) => [requests, responses]),
+      [[2, 2]],
+    );
+    const counts = await eventually('the records', () => {
+      const read = createAccessCounts();
+      read.add(readFileSync(join(folder, 'access.log'), 'utf8'));
+      return read.lastAnswers('sso')[0]?.requests === 2 ? read : undefined;
+    });
+    assert.ok(counts.read().every(({ service }) => service !== 'sso'));
+  });
 
   it('give the client the refusal of a login service', async () => {
     await useLogin(LOGIN);

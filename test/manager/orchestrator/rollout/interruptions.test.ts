@@ -64,7 +64,7 @@ function serviceAt(
     stored = web,
     slowAt = -50,
   },
-  reports?: readonly (readonly [nodeId: string, seconds: number, load?: Load])[],
+  reports?: readonly (readonly [nodeId: string, seconds: number, load?: Load, ageMs?: number])[],
 ) {
   const store = modelStore([
     ...nodes,
@@ -74,9 +74,9 @@ function serviceAt(
   ]);
   const recorder = createLoadRecorder();
   const [serviceId = ''] = recorder.services(store.view, at(0));
-  for (const [nodeId, sampledAt, load = failed(0)] of reports ?? []) {
+  for (const [nodeId, sampledAt, load = failed(0), ageMs = 0] of reports ?? []) {
     const services = [{ serviceId, ...load }];
-    recorder.record(store.view, nodeId, { sampledAtMs: at(sampledAt), services }, at(sampledAt));
+    recorder.record(store.view, nodeId, { sampledAtMs: at(sampledAt), ageMs, services }, at(sampledAt));
   }
   const loads = reports && { loads: recorder.windows };
   const applied = {
@@ -141,6 +141,11 @@ describe('an update of a site', () => {
   it('waits for a node that has not', () => {
     assert.equal(stateAt(5, {}, from('n1', 4)), 'updating');
     assert.equal(stateAt(5, {}, [...from('n1', 4), ...from('n2', 2)]), 'updating');
+  });
+
+  it('waits for a node whose report is new, but took long to read', () => {
+    assert.equal(stateAt(9, {}, [...from('n1', 9), ['n2', 9, failed(0), 8_000]]), 'updating');
+    assert.equal(stateAt(14, {}, [...from('n1', 14), ['n2', 14, failed(0), 8_000]]), 'completed');
   });
 
   it('is watched for longer if a node got its routes late, but not for ever', () => {

@@ -4,6 +4,7 @@ import { createLoadRecorder } from '../../../../manager/dispatcher/core/load-rec
 import { decideDeploys } from '../../../../manager/orchestrator/deploys.ts';
 import { reportDeploy } from '../../../../manager/rules/deploys/history.ts';
 import { OR_BACK, openApplication } from './application.ts';
+import { deployInCalls } from './separate-calls.ts';
 
 describe('a deploy', () => {
   for (const [how, options] of Object.entries({ 'with a rollback': OR_BACK, 'by itself': {} })) {
@@ -36,6 +37,28 @@ describe('a deploy', () => {
       assert.deepEqual(await app.plan({ services: { old: { image: 'old:1', ...site } } }), []);
     });
   }
+
+  it("fails if a site that Docker's client has renamed fails its requests", async () => {
+    const app = openApplication();
+    const site = {
+      'x-ingress': { domains: ['shop.test:80'] },
+      deploy: { update_config: { monitor: '20s' } },
+    };
+    await deployInCalls(app, { services: { old: { image: 'old:1', ...site } } });
+    await deployInCalls(app, { services: { next: { image: 'next:1', ...site } } });
+    const { id: serviceId } = app.service('next');
+    app.ask((view, context) => {
+      const recorder = createLoadRecorder();
+      recorder.services(view, context.nowMs);
+      const items = view
+        .tasksOfService(serviceId)
+        .map(({ id }) => ({ taskId: id, requests: 10, errors: 10 }));
+      const services = [{ serviceId, tasks: [], lastAnswers: { items } }];
+      recorder.record(view, 'n1', { sampledAtMs: context.nowMs, services }, context.nowMs);
+      return { ...decideDeploys(view, { ...context, loads: recorder.windows }), result: undefined };
+    });
+    assert.match(app.view.deploysBy.ofService(serviceId).at(-1)?.message ?? '', /^it failed 10 of/);
+  });
 
   it('keeps a renamed site whose successor crashes after the switch', async () => {
     const app = openApplication();

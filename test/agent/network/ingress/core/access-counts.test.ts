@@ -35,6 +35,14 @@ describe('the counts of web requests', () => {
     assert.deepEqual([records, tasks.get('old')?.errors, counts.read()[0]?.outcomes.failures], [4, 1, 7]);
   });
 
+  it('do not blame a service of error pages for their status', () => {
+    const counts = createAccessCounts();
+    counts.countTasks(['pages'], 1);
+    counts.add(record('pages', 'pages.1.a', 503, '--', 3).replace('"service"', '"errorPage"'));
+    assert.deepEqual([counts.lastAnswers('pages'), counts.read()], [[], []]);
+    assert.equal(counts.readTasks(() => true).get('pages')?.records, 1);
+  });
+
   it('are grouped by task for services whose task counts are requested', () => {
     const counts = createAccessCounts();
     const read = (...live: string[]) => {
