@@ -3,6 +3,7 @@ import type { Worker } from '../../agent/swarm/worker/worker.ts';
 import { isSidecar } from '../../lib/services/sidecar-task.ts';
 import type { ServiceLoad, TaskLoad } from '../../proto/messages.ts';
 import type { NodeSeams } from '../engine/engine.ts';
+import type { IngressLoad } from '../engine/node-ingress.ts';
 
 /** Returns the load of the services: the web requests that reached this node, and the resource usage of its tasks. */
 export async function readLoad(
@@ -29,20 +30,17 @@ export async function readLoad(
       const usage = readings[index];
       return usage === undefined || task.serviceId !== serviceId ? [] : [{ taskId: task.id, usage }];
     });
-    const counts = [...(counted?.tasks ?? [])].map(([taskId, taskCounts]) => ({
-      taskId,
-      requests: taskCounts,
-    }));
-    return {
-      serviceId,
-      ...(counted === undefined
-        ? {}
-        : {
-            countedForMs: counted.countedForMs,
-            records: counted.records,
-            lastAnswers: { items: counted.lastAnswers },
-          }),
-      tasks: [...usages, ...counts],
-    };
+    const load = counted === undefined ? { serviceId, tasks: [] } : reportOf(serviceId, counted);
+    return { ...load, tasks: [...usages, ...load.tasks] };
   });
+}
+
+function reportOf(serviceId: string, { tasks, lastAnswers, questions, ...counts }: IngressLoad): ServiceLoad {
+  return {
+    serviceId,
+    ...counts,
+    tasks: [...tasks].map(([taskId, requests]) => ({ taskId, requests })),
+    lastAnswers: { items: lastAnswers },
+    ...(questions && { questions: reportOf(serviceId, questions) }),
+  };
 }

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import type { NamedRequests } from '../../agent/history/core/differences.ts';
 import type { FailureCounter } from '../../agent/history/core/symptoms.ts';
 import { type AccessLog, followAccessLog } from '../../agent/network/ingress/access-log.ts';
+import { questionsKey } from '../../agent/network/ingress/core/access-counts.ts';
 import { spareLogPath } from '../../agent/network/ingress/haproxy-process.ts';
 import { type HealthPath, openHealthPath } from '../../agent/network/ingress/health-path.ts';
 import { createIngress, type Ingress } from '../../agent/network/ingress/ingress.ts';
@@ -71,6 +72,8 @@ export interface IngressLoad {
   readonly records: number;
   readonly tasks: ReadonlyMap<string, TaskRequests>;
   readonly lastAnswers: readonly LastAnswers[];
+  /** The same for the questions to it as a login service. */
+  readonly questions?: IngressLoad;
 }
 
 export interface NodeIngressOptions extends Seams {
@@ -295,25 +298,38 @@ async function loadOf(
   const names = services.map(({ name }) => name);
   const liveTaskIds = new Set(state?.backends.map(({ id }) => id));
   // In this order, a request that ends between two reports has its record in the second of them, or in a later one.
-  const counted = await accessLog.requestsByTask(names, (id) => liveTaskIds.has(id));
-  const activity = names.length === 0 ? [] : await ingress.activityOfServices(services);
+  const counted = await accessLog.requestsByTask([...names, ...names.map(questionsKey)], (id) =>
+    liveTaskIds.has(id),
+  );
+  if (names.length === 0) return new Map();
+  const ofDomains = await ingress.activityOfServices(new Set(names));
+  const ofLogins = await ingress.activityOfLogins(services.map(({ id }) => id));
+  const loadUnder = (key: string, name: string, activity: typeof ofDomains): IngressLoad => {
+    const {
+      sinceMs = clock.nowMs(),
+      records = 0,
+      tasks = new Map<string, RequestCounts>(),
+    } = counted.get(key) ?? {};
+    const load = new Map<string, TaskRequests>(
+      [...tasks].map(([task, counts]) => [task, { ...counts, open: 0 }]),
+    );
+    for (const [task, { open, requests: sent, responses: answered }] of activity) {
+      if (!task.startsWith(`${name}.`) || sent === 0) continue;
+      const taskId = idInTaskName(task);
+      load.set(taskId, { ...(load.get(taskId) ?? NO_REQUESTS), open, sent, answered });
+    }
+    return {
+      countedForMs: clock.nowMs() - sinceMs,
+      records,
+      tasks: load,
+      lastAnswers: accessLog.lastAnswers(key),
+    };
+  };
   return new Map(
     services.map(({ id, name }) => {
-      const {
-        sinceMs = clock.nowMs(),
-        records = 0,
-        tasks = new Map<string, RequestCounts>(),
-      } = counted.get(name) ?? {};
-      const load = new Map<string, TaskRequests>(
-        [...tasks].map(([task, counts]) => [task, { ...counts, open: 0 }]),
-      );
-      for (const [task, { open, requests: sent, responses: answered }] of activity) {
-        if (!task.startsWith(`${name}.`) || sent === 0) continue;
-        const taskId = idInTaskName(task);
-        load.set(taskId, { ...(load.get(taskId) ?? NO_REQUESTS), open, sent, answered });
-      }
-      const lastAnswers = accessLog.lastAnswers(name);
-      return [id, { countedForMs: clock.nowMs() - sinceMs, records, tasks: load, lastAnswers }];
+      const questions = loadUnder(questionsKey(name), name, ofLogins);
+      const isAsked = questions.tasks.size + questions.lastAnswers.length > 0;
+      return [id, { ...loadUnder(name, name, ofDomains), ...(isAsked && { questions }) }];
     }),
   );
 }

@@ -134,6 +134,8 @@ export interface LoadWindow {
   readonly backlogs?: ReadonlyMap<number, Backlog>;
   /** The totals of all nodes, by the version of the service. They may begin long before the window. */
   readonly versions?: ReadonlyMap<number, ProxyTotals>;
+  /** The questions to it as a login service, from the nodes that have had any. */
+  readonly questions?: LoadWindow;
   /** One for each second, oldest first. */
   readonly samples: readonly LoadSample[];
 }

@@ -77,6 +77,7 @@ export interface Ingress {
   activity: Workers['activity'];
   openRequests: Workers['openRequests'];
   activityOfServices: Workers['activityOfServices'];
+  activityOfLogins: Workers['activityOfLogins'];
   /** Ends HAProxy, and removes everything that it needed. */
   end(): Promise<void>;
   /** Stops the updates. HAProxy keeps running. */
@@ -199,6 +200,8 @@ export function createIngress(options: IngressOptions): Ingress {
       state.master === undefined ? Promise.resolve(new Map()) : state.workers.openRequests(),
     activityOfServices: (services) =>
       state.master === undefined ? Promise.resolve(new Map()) : state.workers.activityOfServices(services),
+    activityOfLogins: async (ids) =>
+      state.master === undefined ? new Map() : state.workers.activityOfLogins(ids),
     async end() {
       await close();
       await stopHaproxy(place);

@@ -1,4 +1,3 @@
-import type { BalancerItem } from '../../../lib/domain/assignment.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { CERTIFICATE_LIST_FILE, mapFileName } from './core/configuration.ts';
 import {
@@ -36,9 +35,9 @@ export interface Workers {
   forget(): void;
   openRequests(): Promise<ReadonlyMap<string, number>>;
   /** Returns the counts of all workers by the name of the task. Interim statuses are no responses here. */
-  activityOfServices(
-    services: readonly Pick<BalancerItem, 'id' | 'name'>[],
-  ): Promise<ReadonlyMap<string, TaskActivity>>;
+  activityOfServices(services: ReadonlySet<string>): Promise<ReadonlyMap<string, TaskActivity>>;
+  /** The same for the questions to login services. */
+  activityOfLogins(serviceIds: readonly string[]): Promise<ReadonlyMap<string, TaskActivity>>;
   /** Returns the counts of the current worker by the name of the task, for the backends with open requests. */
   activity(): Promise<ReadonlyMap<string, TaskActivity>>;
   /** HAProxy 2.7 and later answer when they have loaded the configuration, and earlier versions at once. */
@@ -113,6 +112,16 @@ export function connectWorkers(socketPath: string): Workers {
     return answers;
   }
 
+  async function activityIn(
+    isWanted: (backend: string) => boolean,
+  ): Promise<ReadonlyMap<string, TaskActivity>> {
+    const statistics = await askAll(async (pid) => {
+      const servers = cachedStates.get(pid)?.servers ?? parseServers(await ask(pid, 'show backend'), '');
+      return [...servers.keys()].filter(isWanted).map(serversCommand);
+    });
+    return activityOf(parseStatistics(statistics).map(withoutAttempts));
+  }
+
   return {
     processes,
     mark: async (pid) => /^Description: (.*)$/im.exec(await ask(pid, 'show info'))?.[1]?.trim() ?? '',
@@ -133,16 +142,10 @@ export function connectWorkers(socketPath: string): Workers {
       return open;
     },
     async activityOfServices(services) {
-      const names = new Set(services.map(({ name }) => name));
-      const isWanted = (backend: string): boolean =>
-        names.has(backend.split(':')[0] ?? '') || services.some(({ id }) => isLoginBackendOf(backend, id));
-      const statistics = await askAll(async (pid) => {
-        const servers = cachedStates.get(pid)?.servers ?? parseServers(await ask(pid, 'show backend'), '');
-        return [...servers.keys()].filter(isWanted).map(serversCommand);
-      });
-      const activity = activityOf(parseStatistics(statistics).map(withoutAttempts));
+      const activity = await activityIn((backend) => services.has(backend.split(':')[0] ?? ''));
       return withSwitches(activity, await askAll(async () => [SHOW_SWITCHES_COMMAND]));
     },
+    activityOfLogins: (ids) => activityIn((backend) => ids.some((id) => isLoginBackendOf(backend, id))),
     async activity() {
       const pid = (await processes())?.current;
       return pid === undefined ? new Map() : readActivity((...commands) => ask(pid, ...commands));

@@ -33,9 +33,10 @@ function overlapWait(context: VolumeCheckContext, names: readonly string[]): Vol
 /** Services often share a path of the node, so a task only waits for removed tasks, as that of its earlier name is. */
 function pathWait(
   { records, clock, hasAssignments }: VolumeCheckContext,
-  { task }: TaskRecord,
+  record: TaskRecord,
 ): VolumeWait | null {
-  const paths = writtenPaths(task);
+  const { task, status } = record.sidecar?.main ?? record;
+  const paths = writtenPaths(record.task);
   const isShared = (path: string) => paths.some((own) => isWithin(own, path) || isWithin(path, own));
   const untilMs = clock.nowMs() + CHECK_AGAIN_MS;
   for (const main of records.values().filter((other) => other.task.serviceId !== task.serviceId)) {
@@ -46,7 +47,7 @@ function pathWait(
       const { name, isStopping } = volumeUser(other);
       if (isRemoved && isStopping?.())
         return { reason: `waiting for ${name} to stop: it writes to ${path}`, untilMs };
-      if (!hasAssignments && task.runningSinceMs === undefined && other.container?.exit === null)
+      if (!hasAssignments && status.state !== 'RUNNING' && other.container?.exit === null)
         return { reason: `waiting for the managers to confirm that ${name} shares ${path}`, untilMs };
     }
   }

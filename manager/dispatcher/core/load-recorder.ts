@@ -98,6 +98,7 @@ interface ServiceRecord extends LoadWindow {
   readonly backlogs: Map<number, BacklogRecord>;
   readonly versions: Map<number, ProxyTotals>;
   readonly samples: LoadSample[];
+  questions?: ServiceRecord;
 }
 
 export function createLoadRecorder(): LoadRecorder {
@@ -122,12 +123,12 @@ export function createLoadRecorder(): LoadRecorder {
       for (const service of load.services) {
         const window = windows.get(service.serviceId);
         if (window === undefined) continue;
-        recordService(
-          window,
-          view,
-          { nodeId, sampledAtMs: load.sampledAtMs, ageMs: load.ageMs ?? 0, nowMs },
-          service,
-        );
+        const source = { nodeId, sampledAtMs: load.sampledAtMs, ageMs: load.ageMs ?? 0, nowMs };
+        recordService(window, view, source, service);
+        if (service.questions !== undefined) {
+          window.questions ??= newWindow(window.requestedAtMs);
+          recordService(window.questions, view, source, service.questions);
+        }
         const last = window.samples.at(-1);
         if (last === undefined || nowMs - last.atMs >= SAMPLE_MS)
           takeSample(window, view, service.serviceId, nowMs);
@@ -369,6 +370,7 @@ function takeSample(window: ServiceRecord, view: StoreView, serviceId: string, n
   });
   while ((window.samples[0]?.atMs ?? nowMs) < nowMs - LOAD_WINDOW_MS) window.samples.shift();
   removeOldRecords(window, view, nowMs);
+  if (window.questions !== undefined) removeOldRecords(window.questions, view, nowMs);
 }
 
 function usageOf({ nodes }: ServiceRecord, tasks: readonly Task[]) {

@@ -142,6 +142,14 @@ function areNoBetter(
   return forgotten.requests > 0 ? isFailing(forgotten) : !canFallBack(service);
 }
 
+/** A login service has to pass twice: with the requests to its domains, and with the questions about other sites. */
+export function kindsOfRequests<Scope extends ServicePass>(scope: Scope): readonly Scope[] {
+  const { context, service } = scope;
+  const questions = context.loads?.get(service.id)?.questions;
+  if (questions === undefined) return [scope];
+  return [scope, { ...scope, context: { ...context, loads: new Map([[service.id, questions]]) } }];
+}
+
 /** Returns why the update has failed, if the new version fails nearly all requests and the old one did not. */
 export function judgeRequests(scope: ServicePass, isOutdated: OutdatedCheck): string | undefined {
   const { pass, view, context, service } = scope;
@@ -220,9 +228,11 @@ export interface SiteWatch {
 export function judgeNewSite(scope: ServicePass, sinceMs: number): SiteWatch {
   const { pass, view, context, service } = scope;
   const running = view.tasksOfService(service.id).filter(isRunning);
-  const answers = lastAnswersAt(scope, running);
+  const kinds = kindsOfRequests(scope);
+  const answers = kinds.flatMap((kind) => lastAnswersAt(kind, running));
   const last = answers.find(isDead);
-  const text = last === undefined ? hangingText(scope, running) : failureText(last);
+  const text =
+    last === undefined ? kinds.map((kind) => hangingText(kind, running)).find(Boolean) : failureText(last);
   if (text !== undefined) return { isWatching: false, failure: `it ${text}` };
   const watching = (doubt?: string): SiteWatch => {
     wakeAt(pass, context.nowMs + CHECK_PERIOD_MS);
@@ -231,7 +241,7 @@ export function judgeNewSite(scope: ServicePass, sinceMs: number): SiteWatch {
   const untilMs = sinceMs + service.spec.update.monitorMs;
   if (waitsUntil(scope, untilMs)) return watching();
   if (answers.some(isInDoubt) && waitsUntil(scope, untilMs + MAX_DOUBT_MS)) return watching(DOUBT_REASON);
-  if (hangingRequests(scope, running) !== undefined) return watching(HANGING_REASON);
+  if (kinds.some((kind) => hangingRequests(kind, running))) return watching(HANGING_REASON);
   if (isCatchingUp(scope, service.createdAtMs, untilMs)) return watching(CATCH_UP_REASON);
   const missing = missingTasks(scope, untilMs) ?? unknownRequests(scope, untilMs);
   if (missing === undefined) return { isWatching: false };

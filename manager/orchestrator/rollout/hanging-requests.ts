@@ -57,6 +57,8 @@ const USUAL_SPREAD = 0.1;
 interface Unanswered extends ProxyTotals {
   /** The number of requests that have ended without an answer. */
   readonly left: number;
+  /** Their share in the access logs. */
+  readonly loggedShare: number;
 }
 
 function unansweredAt({ context, service }: ServicePass, tasks: readonly Task[]): Unanswered {
@@ -75,7 +77,11 @@ function unansweredAt({ context, service }: ServicePass, tasks: readonly Task[])
   // Nodes of 0.4.0 report no totals.
   const others = Math.max(0, requests - totals.ended);
   const all = addTotals(totals, { sent: others, answered: others, ended: others });
-  return { ...all, left: Math.max(0, totals.ended - totals.answered, logged) };
+  return {
+    ...all,
+    left: Math.max(0, totals.ended - totals.answered, logged),
+    loggedShare: logged / (requests || 1),
+  };
 }
 
 /**
@@ -101,7 +107,7 @@ export function extraUnanswered(
   const [oldErrors, oldRequests] =
     which === 'ended' ? [old.left, old.ended] : [old.sent - old.answered, old.sent];
   // The fewer requests the old version had, the closer its share is to a half.
-  const expected = (sent * (Math.max(0, oldErrors) + 1)) / (oldRequests + 2);
+  const expected = sent * Math.max((oldErrors + 1) / (oldRequests + 2), old.loggedShare);
   const extra = Math.min(sent, Math.round(errors - expected));
   const isClear =
     extra >= Math.max(MIN_HANGING_REQUESTS, sent * USUAL_SPREAD) && isSignificant(errors, expected);

@@ -62,7 +62,7 @@ import {
   wakeAt,
 } from '../pass.ts';
 import { endedWithin, isRunning } from '../slots.ts';
-import { lastAnswersAt } from './failing-requests.ts';
+import { kindsOfRequests, lastAnswersAt } from './failing-requests.ts';
 import { extraUnanswered, HANGING_REASON, hangingRequests, MAX_HANGING_MS } from './hanging-requests.ts';
 import { CATCH_UP_MS, followWatch, isCatchingUp, unknownRequests } from './interruptions.ts';
 import { describeFailure, listenWaitMs, monitorMs } from './update-progress.ts';
@@ -171,9 +171,11 @@ function judgeStep(scope: ReleasePass): Service {
   const stored = nowMs < dueAtMs ? scope : withCurrentNumbers(scope);
   const isEnding = awaitStep(stored) !== stored.release;
   const current = isEnding ? withCurrentNumbers(scope) : stored;
-  const judgement = judgeAnswers(current);
-  if (judgement.verdict === 'bad')
-    return withdraw(current, { failure: judgement.failure, text: failureText(judgement.failure) ?? '' });
+  for (const kind of kindsOfRequests(current)) {
+    const judgement = judgeAnswers(kind === current ? kind : withCurrentNumbers(kind));
+    if (judgement.verdict === 'bad')
+      return withdraw(current, { failure: judgement.failure, text: failureText(judgement.failure) ?? '' });
+  }
   const blocker = isEnding && isMeasured(release.policy) ? reasonToWait(scope) : undefined;
   return withRelease(service, blocker === undefined ? awaitStep(current) : stored.release, blocker);
 }
@@ -184,18 +186,20 @@ function runningNewTasks({ view, service, release }: ReleasePass): readonly Task
 
 /** Both versions run meanwhile, and the user can decide, so the wait for reports has no deadline. */
 function reasonToWait(scope: ReleasePass): string | undefined {
-  if (hangingRequests(scope, runningNewTasks(scope))?.isOverdue === false) return HANGING_REASON;
   const { release } = scope;
   // The timeouts of the first requests then have had the time to show in the numbers.
   const timedOutAtMs = release.sinceMs + MAX_HANGING_MS + CATCH_UP_MS;
-  if (extraUnanswered(scope, release, 'also open') !== undefined && waitsUntil(scope, timedOutAtMs))
-    return 'many of its requests have no answer yet';
+  for (const kind of kindsOfRequests(scope)) {
+    if (hangingRequests(kind, runningNewTasks(scope))?.isOverdue === false) return HANGING_REASON;
+    if (extraUnanswered(kind, release, 'also open') !== undefined && waitsUntil(scope, timedOutAtMs))
+      return 'many of its requests have no answer yet';
+  }
   return unknownRequests(scope, stepEndMs(scope))?.reason;
 }
 
 /**
- * The numbers miss that requests hang, or that their visitors give up. They also lack those before the first report to this leader, of which the nodes
- * remember the last ones.
+ * The numbers miss that requests hang, or that their visitors give up. They also lack those before the first report to
+ * this leader, of which the nodes remember the last ones.
  */
 function judgeAnswers(scope: ReleasePass): Judgement {
   const { policy, numbers, sinceMs } = scope.release;

@@ -49,7 +49,7 @@ import {
   slotPhase,
   withListening,
 } from '../slots.ts';
-import { judgeRequests, reasonForDoubt } from './failing-requests.ts';
+import { judgeRequests, kindsOfRequests, reasonForDoubt } from './failing-requests.ts';
 import { countLateStarts, judgeReach, replaceOldTasks } from './handover.ts';
 import { followWatch } from './interruptions.ts';
 import { beginRelease } from './releases.ts';
@@ -192,7 +192,11 @@ function advance(
   // An update from zero waits for `decideReplicated` to create its tasks.
   if (progress.length === 0 && wantsReplicas(service) && mustListen(service)) return;
   const ofTasks = judgeTasks(service, progress) ?? judgeReach(scope, progress, isOutdated);
-  const cause = ofTasks ?? judgeRequests(scope, isOutdated);
+  const cause =
+    ofTasks ??
+    kindsOfRequests(scope)
+      .map((kind) => judgeRequests(kind, isOutdated))
+      .find(Boolean);
   if (cause !== undefined) {
     applyFailureAction(
       ofTasks === undefined ? { ...scope, service: { ...service, hasFailedRequests: true } } : scope,
@@ -373,7 +377,9 @@ function finish(scope: ServicePass, progress: readonly SlotProgress[], isOutdate
     else showProgress(pass, service, missing.reason);
     return;
   }
-  const doubt = reasonForDoubt(scope, isOutdated, doneAtMs);
+  const doubt = kindsOfRequests(scope)
+    .map((kind) => reasonForDoubt(kind, isOutdated, doneAtMs))
+    .find(Boolean);
   if (doubt !== undefined) {
     showProgress(pass, service, doubt);
     return;

@@ -19,7 +19,7 @@ import { isWebService } from '../../../lib/ingress/ingress.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { withStateOf } from '../../../lib/services/autoscale.ts';
 import { isCommandJob } from '../../../lib/services/deploy-commands.ts';
-import { hasEnded } from '../../../lib/services/deploys.ts';
+import { hasEnded, isRemoval, isSameRun } from '../../../lib/services/deploys.ts';
 import { filesOfSpec, isSameTaskButForContents, withSecretsOf } from '../../../lib/services/file-versions.ts';
 import { canFallBack, pauseReasonOf, specBefore } from '../../../lib/services/previous-version.ts';
 import { REFERENCES } from '../../../lib/services/references.ts';
@@ -237,12 +237,18 @@ export function newDeploy(view: StoreView, context: RuleContext, request: Deploy
   if (!Number.isFinite(timeoutMs) || timeoutMs < 0)
     throw invalidArgument(`the timeout of a deploy must be a duration, not ${timeoutMs}`);
   const judged = request.action === 'deploy' ? withStoppedRoutes(view, parts, serviceAfter) : parts;
+  const history = historyAround(view, request);
+  const run = runId ? { runId: runId.slice(0, MAX_RUN_ID_LENGTH) } : {};
+  const followsRemoval = history.some(
+    (other) => isSameRun(other, run) && (other.followsRemoval || isRemoval(other)),
+  );
   return {
     kind: 'deploy',
     ...newObject(context),
     ...fields,
-    ...(runId && { runId: runId.slice(0, MAX_RUN_ID_LENGTH) }),
-    number: (historyAround(view, request).at(-1)?.number ?? 0) + 1,
+    ...run,
+    ...(followsRemoval && { followsRemoval }),
+    number: (history.at(-1)?.number ?? 0) + 1,
     author,
     ...(commit !== undefined && { commit }),
     ...(context.isLimited === true && { isLimited: true }),

@@ -12,7 +12,7 @@ import { movingRoutes } from '../../../lib/ingress/domain-moves.ts';
 import { ingressOf } from '../../../lib/ingress/ingress.ts';
 import { jobOf } from '../../../lib/schedules/schedule.ts';
 import { awaitsCompletion } from '../../../lib/services/dependencies.ts';
-import { awaitedParts, hasEnded, isRemoval, isSameRun } from '../../../lib/services/deploys.ts';
+import { awaitedParts, hasEnded } from '../../../lib/services/deploys.ts';
 import { ENDS_AT_ONCE, endedByItself, endsAtOnce, hasFailed } from '../../../lib/services/restart-rule.ts';
 import { taskReason } from '../../../lib/services/task-reason.ts';
 import type { ServiceProgress } from '../../../proto/messages.ts';
@@ -181,21 +181,14 @@ function crashOfSuccessor(
 /** A cache, because each part of a deploy asks. */
 const removingParts = new WeakMap<readonly DeployPart[], boolean>();
 
-/** Docker's client removes services before it creates their successors, each with a call of its own. */
-function followsRemoval(view: StoreView, deploy: Deploy): boolean {
-  if (deploy.runId === undefined) return false;
-  return view.deploysBy.ofStack(deploy.stack).some((other) => isRemoval(other) && isSameRun(other, deploy));
-}
-
 /** A new service may be the next version of one that the deploy removes, and no update monitors it. */
-function maySucceedAnother(view: StoreView, deploy: Deploy, part: DeployPart): boolean {
-  const { action, parts } = deploy;
-  const isRemoved = ({ kind, change }: DeployPart) =>
+function maySucceedAnother({ action, parts, followsRemoval }: Deploy, part: DeployPart): boolean {
+  const isRemoval = ({ kind, change }: DeployPart) =>
     kind === 'service' && (change === 'pruned' || change === 'removed');
   if (action !== 'deploy' || (part.specVersion !== 1 && part.change !== 'created')) return false;
-  const removes = removingParts.get(parts) ?? parts.some(isRemoved);
+  const removes = removingParts.get(parts) ?? parts.some(isRemoval);
   removingParts.set(parts, removes);
-  return removes || (part.change === 'created' && followsRemoval(view, deploy));
+  return removes || (followsRemoval === true && part.change === 'created');
 }
 
 /** Returns from when on a service may take the domains of one that its deploy removes. */
@@ -205,19 +198,19 @@ export function successionAtMs(
   deploy = view.deploysBy.ofService(service.id).findLast(({ scope }) => scope === 'stack'),
 ): number {
   const part = deploy?.parts.find(({ id }) => id === service.id);
-  return deploy && part && maySucceedAnother(view, deploy, part)
+  return deploy && part && maySucceedAnother(deploy, part)
     ? Math.max(startedAtMsOf(deploy), stableAtMsOf(service, view.tasksOfService(service.id), true))
     : 0;
 }
 
 /** Returns the new sites that may have the domains of a removed service. They get requests only from then on. */
-export function succeedingSites(view: StoreView, deploy: Deploy): readonly Service[] {
+export function succeedingSites({ services }: StoreView, deploy: Deploy): readonly Service[] {
   const { action, parts } = deploy;
   if (hasEnded(deploy) || action !== 'deploy') return [];
   const removes = parts.some(({ kind, change }) => kind === 'service' && change === 'removed');
-  if (!removes && !followsRemoval(view, deploy)) return [];
+  if (!removes && deploy.followsRemoval !== true) return [];
   return parts
-    .flatMap(({ id, change }) => (change === 'created' ? (view.services.get(id) ?? []) : []))
+    .flatMap(({ id, change }) => (change === 'created' ? (services.get(id) ?? []) : []))
     .filter(({ spec }) => ingressOf(spec) !== undefined && spec.update.failureAction !== 'continue');
 }
 
@@ -232,10 +225,7 @@ function standingOf(view: StoreView, deploy: Deploy, part: DeployPart): Standing
   if (service === undefined) return removed;
   const tasks = view.tasksOfService(service.id);
   if (isPlainlyRunning(service, part, tasks) && !isOutOfReach(view, part))
-    return {
-      kind: 'running',
-      stableAtMs: stableAtMsOf(service, tasks, maySucceedAnother(view, deploy, part)),
-    };
+    return { kind: 'running', stableAtMs: stableAtMsOf(service, tasks, maySucceedAnother(deploy, part)) };
   const obvious = obviousStanding(service, part, tasks);
   if (obvious !== undefined) return obvious;
   const progress = progressOfPart(view, deploy, part);
@@ -276,7 +266,7 @@ function standingOf(view: StoreView, deploy: Deploy, part: DeployPart): Standing
     awaitedParts(deploy).some(({ id }) => awaitsCompletion(view.services.get(id)?.spec, spec.name))
   )
     return { kind: 'working' };
-  return { kind: 'running', stableAtMs: stableAtMsOf(service, tasks, maySucceedAnother(view, deploy, part)) };
+  return { kind: 'running', stableAtMs: stableAtMsOf(service, tasks, maySucceedAnother(deploy, part)) };
 }
 
 export type Standings = (part: DeployPart) => Standing;

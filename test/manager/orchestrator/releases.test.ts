@@ -316,6 +316,14 @@ describe('the analysis of a canary release', () => {
     });
   }
 
+  it('rolls back a login service that fails its questions', () => {
+    const store = routed();
+    const [own, questions] = [0, 100].map((errors) => loadsOf({ requests: 200, errors }, START).get('web'));
+    assert.ok(own && questions);
+    analyze(store, 2_000, new Map([['web', { ...own, questions }]]));
+    assert.equal(webOf(store).release?.failure?.cause, 'success-rate');
+  });
+
   it('reports the measurement that caused a rollback', () => {
     const store = routed();
     analyze(store, 2_000, loadsOf({ requests: 200, errors: 10 }, START));
@@ -431,6 +439,20 @@ describe('the analysis of a canary release', () => {
 
     it('is not judged by the first long polls, of which only those have ended that were left', () => {
       assert.equal(releaseAfter(20_000, [1_000, 800, 1_000], [200, 0, 25]), 'keeping');
+    });
+
+    it('passes if open streams hide those that have left the old version in the totals', () => {
+      const store = routed({ ...BLUE_GREEN, keepMs: 20_000 });
+      advance(store, 5_000);
+      const window = loadsOf({ requests: 70, left: 20 }, START).get('web') ?? assert.fail();
+      const next = window.tasks.get('new') ?? assert.fail();
+      const tasks = new Map([...window.tasks, ['old', { ...next, specVersion: 1 }]]);
+      const versions = new Map([
+        [1, { sent: 1_100, answered: 880, ended: 770 }],
+        [2, { sent: 100, answered: 80, ended: 70 }],
+      ]);
+      analyze(store, 20_000, new Map([['web', { ...window, tasks, versions }]]));
+      assert.equal(webOf(store).release?.state, 'finishing');
     });
 
     it('goes on until the requests that are open have had their timeout', () => {

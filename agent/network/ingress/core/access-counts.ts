@@ -40,7 +40,7 @@ const LOGIN_ANSWER = '<lua.login_answer>';
 const NO_SERVICE = '-';
 const ABSENT = '-1';
 const RECORD =
-  /"(service|login|errorPage)":"([^"]*)","task":"([^"]*)","status":(-?\d+),"end":"(..)","connectMs":(-?\d+),"responseMs":(-?\d+)(?:,"isGrpc":true,"grpcStatus":(-?\d+))?/g;
+  /"(service|login)":"([^"]*)","task":"([^"]*)","status":(-?\d+),"end":"(..)","connectMs":(-?\d+),"responseMs":(-?\d+)(?:,"isGrpc":true,"grpcStatus":(-?\d+))?/g;
 
 /** Returns why a response was incomplete, from HAProxy's termination state (section 8.5 of its manual). */
 export function errorOf(end: string, task: string): RequestError | undefined {
@@ -163,6 +163,11 @@ function newCounters(): ServiceCounters {
   };
 }
 
+/** Returns the name under which the questions to a login service are counted by task. */
+export function questionsKey(service: string): string {
+  return `${service}:questions`;
+}
+
 export function createAccessCounts() {
   const services = new Map<string, ServiceCounters>();
   const lastFailures = new Map<string, LastFailures>();
@@ -174,8 +179,9 @@ export function createAccessCounts() {
   let readyIds: ReadonlySet<string> | undefined;
   const hasLeft = (task: string) => !task.startsWith('<') && readyIds?.has(idInTaskName(task)) === false;
   function count(lines: string, totals: Map<string, ServiceCounters>): void {
-    for (const [, kind, service = '', task = '', status = '', end = '', ...rest] of lines.matchAll(RECORD)) {
+    for (const [, kind, name = '', task = '', status = '', end = '', ...rest] of lines.matchAll(RECORD)) {
       const [connectMs, responseMs, grpcStatus] = rest;
+      const service = kind === 'login' ? questionsKey(name) : name;
       if (grpcStatus !== undefined) grpcServices.add(service);
       const { statuses, errors, responseSeconds, outcomes } =
         kind === 'service'
@@ -191,8 +197,7 @@ export function createAccessCounts() {
       // Until HAProxy reads their status, calls say nothing in favour of a new version.
       const isUnread =
         grpcStatus === ABSENT && status === '200' && error === undefined && judged.includes(service);
-      // An error page may have the status that it stands for.
-      if (isUnread || kind === 'errorPage') continue;
+      if (isUnread) continue;
       const record = {
         task,
         status: Number(status),

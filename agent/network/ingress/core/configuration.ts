@@ -179,8 +179,8 @@ const LOG_FORMAT = [
 /** For connections that end before a request, such as those without valid TLS. */
 const ERROR_LOG_FORMAT = '{"timeMs":%Ts%ms,"client":"%[src]","error":"%[fc_err_str,json(utf8s)]"}';
 
-/** For the questions to a login service, and for error pages. */
-const QUESTION_LOG_FORMAT = `{"timeMs":%Ts%ms,"%[var(txn.question)]":"%[srv_name,field(1,.)]",${ANSWER_LOG_FIELDS}}`;
+/** For the questions to a login service. */
+const QUESTION_LOG_FORMAT = `{"timeMs":%Ts%ms,"login":"%[srv_name,field(1,.)]",${ANSWER_LOG_FIELDS}}`;
 
 const LOG_TARGET_LINE = 'log fd@1 len 8192 format raw local0';
 

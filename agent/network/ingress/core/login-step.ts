@@ -20,8 +20,8 @@ const MAX_ANSWER_BYTES = 23_000;
 export const LOGIN_FRONTEND_LINES = [
   `http-request set-var(txn.route) req.fhdr(${BACKEND_HEADER})`,
   `http-request del-header ${BACKEND_HEADER}`,
-  'http-request set-var(txn.question) str(errorPage)',
-  'http-request set-var(txn.question) str(login) if { req.hdr(x-forwarded-method) -m found }',
+  // An error page may have the status that it stands for, so it says nothing about its service.
+  'http-request set-log-level silent unless { req.hdr(x-forwarded-method) -m found }',
   'use_backend :login:%[var(txn.route)]',
 ];
 
@@ -235,7 +235,8 @@ core.register_action('error_page', { 'http-res' }, function(txn, ...)
   }
   for line, name in (txn:get_var(variable .. '_headers') or ''):gmatch('(([^:\r\n]+):[^\r\n]*)') do
     -- As with Traefik, the client is only in X-Real-Ip.
-    if not OWN[name] and name ~= '${BACKEND_HEADER}' and name ~= 'x-forwarded-for' then lines[#lines + 1] = line end
+    local isDropped = name == '${BACKEND_HEADER}' or name == 'x-forwarded-for' or name == 'x-forwarded-method'
+    if not OWN[name] and not isDropped then lines[#lines + 1] = line end
   end
   local page = ask(table.concat(lines, '\r\n') .. '\r\n\r\n', seconds)
   -- The status 503 is what HAProxy answers for a service without tasks.

@@ -287,7 +287,7 @@ describe('a request that its task fails', { skip }, () => {
     const countsAfter = async (status: string, path: string, ...words: readonly string[]) => {
       const request = ['--http1.1', '-m2', '-D-', ...words, `https://127.0.0.1${path}`];
       assert.ok((await curl(...options('interim'), ...request)).startsWith(`HTTP/1.1 ${status}`));
-      const [task] = (await workers.activityOfServices([{ id: 'interim', name: 'interim' }])).values();
+      const [task] = (await workers.activityOfServices(new Set(['interim']))).values();
       return [task?.requests, task?.responses];
     };
     assert.deepEqual(await countsAfter('103', '/hints/silent'), [1, 0]);

@@ -74,7 +74,7 @@ async function openRequests(service: string, host: string): Promise<ReadonlyMap<
   const call = requestHttp({ host: '127.0.0.1', path: '/held', agent: false, headers: { host } });
   call.on('error', () => undefined).end();
   await arrived;
-  const tasks = await ingress.activityOfServices([{ id: service, name: service }]);
+  const tasks = await ingress.activityOfServices(new Set([service]));
   call.destroy();
   return new Map([...tasks].map(([name, { open }]) => [name, open]));
 }

@@ -346,7 +346,7 @@ describe('the ingress of a node', { skip }, () => {
   it('counts the open requests of a worker whose state is not cached', async () => {
     await apply(stateOf({ shop: { tasks: ['127.0.0.2'] }, other: {} }));
     const workers = connectWorkers(masterSocketPath({ folder: join(folder, 'web') } as never));
-    const open = await workers.activityOfServices([{ id: 'shop', name: 'shop' }]);
+    const open = await workers.activityOfServices(new Set(['shop']));
     assert.ok(open.has('shop.0.127.0.0.2'));
   });
 

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
-import { createAccessCounts } from '../../../../agent/network/ingress/core/access-counts.ts';
+import { createAccessCounts, questionsKey } from '../../../../agent/network/ingress/core/access-counts.ts';
 import { masterSocketPath } from '../../../../agent/network/ingress/haproxy-process.ts';
 import { connectWorkers } from '../../../../agent/network/ingress/workers.ts';
 import type { IngressState } from '../../../../lib/domain/assignment.ts';
@@ -193,7 +193,7 @@ describe('the steps and targets of a route', { skip }, () => {
     await ask();
     await ask('/', { headers: { cookie: 'user=ann' } });
     const workers = connectWorkers(masterSocketPath({ folder: join(folder, 'web') } as never));
-    const activity = await workers.activityOfServices([{ id: 'sso', name: 'sso' }]);
+    const activity = await workers.activityOfLogins(['sso']);
     assert.deepEqual(
       [...activity.values()].map(({ requests, responses }) => [requests, responses]),
       [[2, 2]],
@@ -201,7 +201,7 @@ describe('the steps and targets of a route', { skip }, () => {
     const counts = await eventually('the records', () => {
       const read = createAccessCounts();
       read.add(readFileSync(join(folder, 'access.log'), 'utf8'));
-      return read.lastAnswers('sso')[0]?.requests === 2 ? read : undefined;
+      return read.lastAnswers(questionsKey('sso'))[0]?.requests === 2 ? read : undefined;
     });
     assert.ok(counts.read().every(({ service }) => service !== 'sso'));
   });

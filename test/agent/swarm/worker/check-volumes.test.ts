@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { checkVolumes, type VolumeCheckContext } from '../../../../agent/swarm/worker/check-volumes.ts';
 import { newRecord } from '../../../../agent/swarm/worker/core/task-record.ts';
-import type { Task } from '../../../../lib/domain/objects.ts';
+import type { Task, TaskState } from '../../../../lib/domain/objects.ts';
 import { systemClock } from '../../../../platform/system-clock.ts';
 import { sampleTask } from './sample-task.ts';
 
@@ -13,7 +13,13 @@ function writerOf(source: string, fields: Partial<Task> = {}) {
   return newRecord(task, { state: 'STARTING', timestampMs: 0, message: '' }, false, 15);
 }
 
-async function waitsFor(otherPath: string, other: Partial<Task>, path = otherPath, hasAssignments = true) {
+async function waitsFor(
+  otherPath: string,
+  other: Partial<Task>,
+  path = otherPath,
+  hasAssignments = true,
+  state: TaskState = 'STARTING',
+) {
   const old = writerOf(otherPath, { id: 'old', serviceId: 'other', ...other });
   old.container = { id: 'old', pid: 2, startedAtMs: 0, exit: null };
   const context: VolumeCheckContext = {
@@ -25,6 +31,7 @@ async function waitsFor(otherPath: string, other: Partial<Task>, path = otherPat
     hasAssignments,
   };
   const record = writerOf(path);
+  record.status = { ...record.status, state };
   await checkVolumes(context, record);
   return record.volumeWait !== null;
 }
@@ -47,5 +54,6 @@ describe('a task that writes to a path of its node', () => {
   it('needs the managers after a restart of the daemon only if another service writes there', async () => {
     assert.equal(await waitsFor('/srv/shop', {}, '/srv/shop', false), true);
     assert.equal(await waitsFor('/srv/shop', {}, '/srv/blog', false), false);
+    assert.equal(await waitsFor('/srv/shop', {}, '/srv/shop', false, 'RUNNING'), false);
   });
 });

@@ -421,6 +421,18 @@ describe('an update of a site', () => {
     assert.equal(stateAfter(5, { records: 7, tasks: [] }), 'updating', 'the first requests of a task');
   });
 
+  it('that is a login service has to pass both its questions and the requests to its domains', () => {
+    const stateWith = (own: Load, questions: Load) =>
+      stateAt(6, {}, [['n2', 6, { ...own, questions: { serviceId: '', ...questions } }], ...from('n1', 6)]);
+    const [good, bad] = [counted('on-n1', 50, 0), counted('on-n1', 10, 10)];
+    const requests = { requests: 0, errors: 0, open: 20, responseTimes: [], sent: 20, answered: 0 };
+    const hanging = { tasks: [{ taskId: 'on-n1', requests }] };
+    assert.deepEqual(
+      [stateWith(good, good), stateWith(bad, good), stateWith(good, bad), stateWith(good, hanging)],
+      ['completed', 'paused', 'paused', 'updating'],
+    );
+  });
+
   it('waits for a node whose disk has failed', () => {
     const nodes = [node('n1'), node('n2', { diskFault: { kind: 'full', sinceMs: 0 } })];
     assert.equal(stateAt(5, { nodes }, from('n1', 4)), 'updating');

@@ -1,6 +1,10 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { createAccessCounts, errorOf } from '../../../../../agent/network/ingress/core/access-counts.ts';
+import {
+  createAccessCounts,
+  errorOf,
+  questionsKey,
+} from '../../../../../agent/network/ingress/core/access-counts.ts';
 
 function record(service: string, task: string, status: number, end: string, responseMs: number): string {
   return `{"timeMs":1,"service":"${service}","task":"${task}","status":${status},"end":"${end}","connectMs":1,"responseMs":${responseMs},"durationMs":9,"host":"\\"service\\":\\"x\\""}\n`;
@@ -35,12 +39,18 @@ describe('the counts of web requests', () => {
     assert.deepEqual([records, tasks.get('old')?.errors, counts.read()[0]?.outcomes.failures], [4, 1, 7]);
   });
 
-  it('do not blame a service of error pages for their status', () => {
+  it('keep the questions to a login service apart from the requests to its domains', () => {
     const counts = createAccessCounts();
-    counts.countTasks(['pages'], 1);
-    counts.add(record('pages', 'pages.1.a', 503, '--', 3).replace('"service"', '"errorPage"'));
-    assert.deepEqual([counts.lastAnswers('pages'), counts.read()], [[], []]);
-    assert.equal(counts.readTasks(() => true).get('pages')?.records, 1);
+    counts.add(record('sso', 'sso.1.a', 302, '--', 3).replace('"service"', '"login"'));
+    counts.add(record('sso', 'sso.1.a', 500, '--', 3));
+    assert.deepEqual(['sso', questionsKey('sso')].flatMap(counts.lastAnswers), [
+      { taskId: 'a', requests: 1, errors: 1 },
+      { taskId: 'a', requests: 1, errors: 0 },
+    ]);
+    assert.deepEqual(
+      counts.read().map(({ statuses }) => [...statuses]),
+      [[['5xx', 1]]],
+    );
   });
 
   it('are grouped by task for services whose task counts are requested', () => {
