@@ -54,15 +54,21 @@ export function hangingRequests(scope: ServicePass, tasks: readonly Task[]): Han
 /** The share of requests without an answer may vary by this much, for example with the networks of the visitors. */
 const USUAL_SPREAD = 0.1;
 
+/** The requests of a version that have no answer. */
 interface Unanswered extends ProxyTotals {
-  /** The number of requests that have ended without an answer. */
+  /** The number of those that have ended. */
   readonly left: number;
   /** Their share in the access logs. */
   readonly loggedShare: number;
+  /** The number of those that are still open, at nodes that can be reached. */
+  readonly waiting: number;
 }
 
-function unansweredAt({ context, service }: ServicePass, tasks: readonly Task[]): Unanswered {
+function unansweredAt({ view, context, service }: ServicePass, release: Release, isNew: boolean): Unanswered {
   const window = context.loads?.get(service.id);
+  const tasks = view
+    .tasksOfService(service.id)
+    .filter((task) => isWanted(task) && isOfRelease(release, task) === isNew);
   const versions = [...new Set(tasks.map(({ specVersion }) => specVersion))];
   const totals = versions
     .map((version) => window?.versions?.get(version) ?? NO_TOTALS)
@@ -74,42 +80,43 @@ function unansweredAt({ context, service }: ServicePass, tasks: readonly Task[])
     .reduce((sum, counts) => addCounts(sum, counts), NO_REQUESTS);
   // Both are too low: each open stream hides one in the totals, and the log only counts since the leader has asked.
   const logged = responseTimes.reduce((rest, count) => rest - count, requests);
+  const left = Math.max(0, totals.ended - totals.answered, logged);
+  const current = [...view.nodes.values()]
+    .flatMap((node) => (isSilent(node) ? [] : (window?.nodes.get(node.id) ?? [])))
+    .flatMap((report) => tasks.flatMap(({ id }) => report.totals.get(id) ?? []))
+    .reduce(addTotals, NO_TOTALS);
+  const waiting = Math.max(0, Math.min(totals.sent - totals.answered - left, current.sent - current.ended));
   // Nodes of 0.4.0 report no totals.
   const others = Math.max(0, requests - totals.ended);
   const all = addTotals(totals, { sent: others, answered: others, ended: others });
-  return {
-    ...all,
-    left: Math.max(0, totals.ended - totals.answered, logged),
-    loggedShare: logged / (requests || 1),
-  };
+  return { ...all, left, loggedShare: logged / (requests || 1), waiting };
+}
+
+/** The fewer requests there were, the closer this is to a half. */
+function likelyShare(count: number, requests: number): number {
+  return (count + 1) / (requests + 2);
+}
+
+/** Returns by how many the count exceeds a share of the requests; 0 unless it does so clearly. */
+function excessOf(count: number, requests: number, share: number): number {
+  const excess = Math.min(requests, Math.round(count - requests * share));
+  const isLarge = excess >= Math.max(MIN_HANGING_REQUESTS, requests * USUAL_SPREAD);
+  return isLarge && isSignificant(count, requests * share) ? excess : 0;
 }
 
 /**
- * Returns the requests of a release, with those as errors that have no answer beyond the share at the old version, because
- * visitors also leave good long polls. Returns undefined unless there are clearly more.
+ * Returns the requests of a release, if clearly more end without an answer than at the old version, where visitors leave
+ * good long polls too. The errors are that excess.
  */
-export function extraUnanswered(
-  scope: ServicePass,
-  release: Release,
-  which: 'ended' | 'also open',
-): Answers | undefined {
-  const tasks = scope.view.tasksOfService(scope.service.id).filter(isWanted);
-  const old = unansweredAt(
-    scope,
-    tasks.filter((task) => !isOfRelease(release, task)),
-  );
-  const { sent, answered, left } = unansweredAt(
-    scope,
-    tasks.filter((task) => isOfRelease(release, task)),
-  );
-  // The share of a new version is of all its requests, because the first long polls to end are those that were left.
-  const errors = which === 'ended' ? left : sent - answered;
-  const [oldErrors, oldRequests] =
-    which === 'ended' ? [old.left, old.ended] : [old.sent - old.answered, old.sent];
-  // The fewer requests the old version had, the closer its share is to a half.
-  const expected = sent * Math.max((oldErrors + 1) / (oldRequests + 2), old.loggedShare);
-  const extra = Math.min(sent, Math.round(errors - expected));
-  const isClear =
-    extra >= Math.max(MIN_HANGING_REQUESTS, sent * USUAL_SPREAD) && isSignificant(errors, expected);
-  return isClear ? { requests: sent, errors: extra } : undefined;
+export function requestsGivenUp(scope: ServicePass, release: Release): Answers | undefined {
+  const [old, next] = [unansweredAt(scope, release, false), unansweredAt(scope, release, true)];
+  // Open requests count for the new version, because the first long polls to end are those that were left.
+  const errors = excessOf(next.left, next.sent, Math.max(likelyShare(old.left, old.ended), old.loggedShare));
+  return errors === 0 ? undefined : { requests: next.sent, errors };
+}
+
+/** Reports whether clearly more requests wait than at the old version. Their answers or timeouts end that. */
+export function areManyWaiting(scope: ServicePass, release: Release): boolean {
+  const [old, next] = [unansweredAt(scope, release, false), unansweredAt(scope, release, true)];
+  return excessOf(next.waiting, next.sent, likelyShare(old.waiting, old.sent)) > 0;
 }

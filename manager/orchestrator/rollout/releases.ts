@@ -63,7 +63,13 @@ import {
 } from '../pass.ts';
 import { endedWithin, isRunning } from '../slots.ts';
 import { kindsOfRequests, lastAnswersAt } from './failing-requests.ts';
-import { extraUnanswered, HANGING_REASON, hangingRequests, MAX_HANGING_MS } from './hanging-requests.ts';
+import {
+  areManyWaiting,
+  HANGING_REASON,
+  hangingRequests,
+  MAX_HANGING_MS,
+  requestsGivenUp,
+} from './hanging-requests.ts';
 import { CATCH_UP_MS, followWatch, isCatchingUp, unknownRequests } from './interruptions.ts';
 import { describeFailure, listenWaitMs, monitorMs } from './update-progress.ts';
 
@@ -186,13 +192,9 @@ function runningNewTasks({ view, service, release }: ReleasePass): readonly Task
 
 /** Both versions run meanwhile, and the user can decide, so the wait for reports has no deadline. */
 function reasonToWait(scope: ReleasePass): string | undefined {
-  const { release } = scope;
-  // The timeouts of the first requests then have had the time to show in the numbers.
-  const timedOutAtMs = release.sinceMs + MAX_HANGING_MS + CATCH_UP_MS;
   for (const kind of kindsOfRequests(scope)) {
     if (hangingRequests(kind, runningNewTasks(scope))?.isOverdue === false) return HANGING_REASON;
-    if (extraUnanswered(kind, release, 'also open') !== undefined && waitsUntil(scope, timedOutAtMs))
-      return 'many of its requests have no answer yet';
+    if (areManyWaiting(kind, scope.release)) return 'many of its requests have no answer yet';
   }
   return unknownRequests(scope, stepEndMs(scope))?.reason;
 }
@@ -211,7 +213,7 @@ function judgeAnswers(scope: ReleasePass): Judgement {
   const { count = 0, isOverdue = false } = hangingRequests(scope, tasks) ?? {};
   const unanswered = [
     isOverdue ? { requests: count, errors: count } : [],
-    extraUnanswered(scope, scope.release, 'ended') ?? [],
+    requestsGivenUp(scope, scope.release) ?? [],
   ].flat();
   const others = [
     ...last.map(({ requests, errors }) => ({ requests, errors: Math.round(errors), slow: 0, latencyMs: 0 })),

@@ -413,14 +413,23 @@ describe('the analysis of a canary release', () => {
 
   describe('of a version that answers only some of its requests', () => {
     type Totals = readonly [sent: number, answered: number, ended: number];
-    function releaseAfter(afterMs: number, old: Totals, next: Totals, left = next[2] - next[1]) {
+    function releaseAfter(
+      afterMs: number,
+      old: Totals,
+      next: Totals,
+      left = next[2] - next[1],
+      nodeId = 'n1',
+    ) {
       const store = routed({ ...BLUE_GREEN, keepMs: 20_000 });
       advance(store, 5_000);
       const window = loadsOf({ requests: next[2], left }, START).get('web') ?? assert.fail();
       const versions = new Map(
         [old, next].map(([sent, answered, ended], index) => [index + 1, { sent, answered, ended }]),
       );
-      analyze(store, afterMs, new Map([['web', { ...window, versions }]]));
+      const taskId = store.view.tasksOfService('web').find(({ specVersion }) => specVersion === 2)?.id ?? '';
+      const totals = new Map([[taskId, versions.get(2) ?? assert.fail()]]);
+      const nodes = new Map([...window.nodes, [nodeId, { readAtMs: Infinity, sinceMs: START, totals }]]);
+      analyze(store, afterMs, new Map([['web', { ...window, versions, nodes }]]));
       const { state, failure } = webOf(store).release ?? {};
       return failure?.cause ?? state;
     }
@@ -455,9 +464,13 @@ describe('the analysis of a canary release', () => {
       assert.equal(webOf(store).release?.state, 'finishing');
     });
 
-    it('goes on until the requests that are open have had their timeout', () => {
-      const states = [20_000, 70_000].map((afterMs) => releaseAfter(afterMs, [50, 50, 50], [100, 50, 50]));
-      assert.deepEqual(states, ['keeping', 'finishing']);
+    it('goes on while many more are open than at the old one, however long their timeout is', () => {
+      assert.equal(releaseAfter(500_000, [50, 50, 50], [100, 50, 50]), 'keeping');
+      assert.equal(releaseAfter(500_000, [50, 50, 50], [1_000, 950, 950]), 'finishing');
+    });
+
+    it('does not wait for those that were open at a node which is gone', () => {
+      assert.equal(releaseAfter(20_000, [50, 50, 50], [100, 50, 50], 0, 'n9'), 'finishing');
     });
   });
 

@@ -210,8 +210,8 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
     replacements: [
       {
         module: 'agent/swarm/worker/check-volumes',
-        from: 'if (path !== undefined',
-        to: 'if (!isPlanted && path !== undefined',
+        from: 'if (path === undefined',
+        to: 'if (isPlanted || path === undefined',
       },
     ],
   },
