@@ -49,7 +49,7 @@ const EMPTY_STACK_MS = 5 * MINUTE_MS;
 const USUAL_APPLY_MS = 5_000;
 const MAX_APPLY_MS = MINUTE_MS;
 const MIN_POLL_MS = 20;
-const OTHER_DEPLOYS_POLL_MS = 1_000;
+const POLL_MS = 1_000;
 const MAX_NAMED_FAILURES = 10;
 const MAX_REASON_LENGTH = 2_000;
 const OVERTAKEN = {
@@ -183,6 +183,7 @@ function advance(scope: DeployPass): void {
   const isResting = deploy.state === 'awaiting-promotion' && those('awaiting-promotion').length > 0;
   const isUnstable = !isResting && waitsUntil(scope, stableAtMs);
   if (busy.length > 0 || isUnstable) {
+    if (followSites(scope)) return;
     const { isInLastWait, ...others } = deploy;
     if (deploy.state !== 'running' || isInLastWait) put(pass, { ...others, state: 'running' });
     else if (!endsBehindEarlierRun(scope, busy) && !endsLate(scope, busy) && !isOvertaken(scope))
@@ -194,6 +195,14 @@ function advance(scope: DeployPass): void {
   } else if (those('working').length > 0) endsLate(scope, those('working'));
   else if (haveSitesPassed(scope) && haveGuardedUpdatesPassed(scope) && haveVolumesPassed(scope))
     finish(scope, stableAtMs);
+}
+
+/** The visitors of a renamed site may be lost before its watch begins. Returns true if it has changed a service. */
+function followSites(scope: DeployPass): boolean {
+  const { pass, view, context, deploy } = scope;
+  const sites = context.loads === undefined ? [] : succeedingSites(view, deploy);
+  if (sites.length > 0) wakeAt(pass, context.nowMs + POLL_MS);
+  return sites.some((service) => followWatch({ ...scope, service }));
 }
 
 /** Fails the deploy if a renamed site fails its requests. Returns false also while one is watched. */
@@ -239,7 +248,7 @@ function haveGuardedUpdatesPassed(scope: DeployPass): boolean {
   const { isOpen, failed, unsent } = guardedUpdatesOf(view, deploy, context.nowMs);
   if (view.deploysBy.ofService(part.id).at(-1)?.id !== deploy.id) end(scope, OVERTAKEN);
   else if (isOpen) {
-    if (!endsLate(scope, [])) wakeAt(pass, context.nowMs + OTHER_DEPLOYS_POLL_MS);
+    if (!endsLate(scope, [])) wakeAt(pass, context.nowMs + POLL_MS);
   } else if (failed.length > 0) {
     const message = `its middlewares guard service ${shortList(failed)}, whose new version does not serve`;
     end(scope, {

@@ -30,7 +30,7 @@ function overlapWait(context: VolumeCheckContext, names: readonly string[]): Vol
   return null;
 }
 
-/** Services often share a path of the node, so a task only waits for removed tasks, as that of its earlier name is. */
+/** Services often share a path of the node, so a task only waits for removed ones, such as its service before a rename. */
 function pathWait(
   { records, clock, hasAssignments }: VolumeCheckContext,
   record: TaskRecord,

@@ -25,7 +25,7 @@ import {
   type TaskWindow,
 } from '../../../lib/services/load-windows.ts';
 import type { NodeLoad, ServiceLoad, TaskRequests } from '../../../proto/messages.ts';
-import { succeedingSites } from '../../rules/deploys/standing.ts';
+import { predecessorsOf, succeedingSites } from '../../rules/deploys/standing.ts';
 import type { StoreView } from '../../store/store.ts';
 import { isServing } from './traffic-shares.ts';
 
@@ -113,7 +113,8 @@ export function createLoadRecorder(): LoadRecorder {
         const needed = new Set<string>();
         for (const service of view.services.values()) if (needsLoad(service)) needed.add(service.id);
         for (const deploy of view.deploys.values())
-          for (const { id } of succeedingSites(view, deploy)) needed.add(id);
+          for (const site of succeedingSites(view, deploy))
+            for (const { id } of [site, ...predecessorsOf(view, site)]) needed.add(id);
         for (const id of windows.keys()) if (!needed.has(id)) windows.delete(id);
         for (const id of needed) if (!windows.has(id)) windows.set(id, newWindow(nowMs));
       }

@@ -8,6 +8,7 @@ import { shortList } from '../../../lib/lists.ts';
 import { createPlacementCheck } from '../../../lib/placement/placement-check.ts';
 import { isFailing, type LoadWindow, type ProxyTotals } from '../../../lib/services/load-windows.ts';
 import { endedByItself } from '../../../lib/services/restart-rule.ts';
+import { predecessorsOf } from '../../rules/deploys/standing.ts';
 import { createOutdatedCheck } from '../../rules/versions/outdated.ts';
 import { managersHave } from '../../store/core/manager-formats.ts';
 import { put, type ServicePass, waitsUntil, wakeAt } from '../pass.ts';
@@ -82,6 +83,15 @@ function isInWatch({ updateStatus, createdAtMs }: Service, atMs = -Infinity): bo
   return atMs >= (updateStatus?.startedAtMs ?? createdAtMs);
 }
 
+/** Returns the IDs of the nodes at which this leader has seen visitors. Until the switch, a renamed site has none of its own. */
+function visitedNodes({ view, context, service }: ServicePass): ReadonlySet<string> {
+  const windows = [service, ...predecessorsOf(view, service)].flatMap(
+    ({ id }) => context.loads?.get(id) ?? [],
+  );
+  const reports = windows.flatMap(({ nodes }) => [...nodes]);
+  return new Set(reports.flatMap(([id, { visitedAtMs }]) => (isInWatch(service, visitedAtMs) ? id : [])));
+}
+
 function hasWorked({ view, service }: ServicePass, { lastAnswers, nodes }: LoadWindow): boolean {
   if (isInWatch(service, service.workedAtMs)) return true;
   const isOutdated = createOutdatedCheck(view, service, createPlacementCheck());
@@ -103,8 +113,8 @@ export function followWatch(scope: ServicePass): boolean {
   const window = context.loads?.get(service.id);
   if (window === undefined || !isInWatch(service, context.nowMs)) return false;
   slowNodeAtMs(scope);
-  const isVisited = window.nodes.values().some(({ visitedAtMs }) => isInWatch(service, visitedAtMs));
-  if (!isVisited || isInWatch(service, service.workedAtMs) || !managersHave(view, 'visitors')) return false;
+  if (isInWatch(service, service.workedAtMs) || !managersHave(view, 'visitors')) return false;
+  if (visitedNodes(scope).size === 0) return false;
   if (hasWorked(scope, window)) put(pass, { ...service, workedAtMs: context.nowMs });
   else if (!isInWatch(service, service.visitedAtMs)) put(pass, { ...service, visitedAtMs: context.nowMs });
   else return false;
@@ -114,13 +124,16 @@ export function followWatch(scope: ServicePass): boolean {
 /** Returns the nodes that were lost during the watch and may still serve its visitors, until the version has worked. */
 function lostWithVisitors(scope: ServicePass, window: LoadWindow): readonly Node[] {
   const { view, context, service } = scope;
-  const ofEarlierLeader = isInWatch(service, context.leadingSinceMs) ? service : undefined;
+  const visited = visitedNodes(scope);
+  const wasVisitedEarlier = [context.leadingSinceMs, service.visitedAtMs].every((atMs) =>
+    isInWatch(service, atMs),
+  );
   const lost = [...view.nodes.values()].filter(
     (node) =>
       node.description?.webServer !== undefined &&
       isSilent(node) &&
       isInWatch(service, downSinceMs(node)) &&
-      isInWatch(service, (window.nodes.get(node.id) ?? ofEarlierLeader)?.visitedAtMs),
+      (visited.has(node.id) || (wasVisitedEarlier && !window.nodes.has(node.id))),
   );
   return lost.length === 0 || hasWorked(scope, window) ? [] : lost;
 }

@@ -9,7 +9,7 @@ import {
 } from '../../../lib/domain/objects.ts';
 import { taskName } from '../../../lib/identifiers.ts';
 import { movingRoutes } from '../../../lib/ingress/domain-moves.ts';
-import { ingressOf } from '../../../lib/ingress/ingress.ts';
+import { claimedAddresses, ingressOf } from '../../../lib/ingress/ingress.ts';
 import { jobOf } from '../../../lib/schedules/schedule.ts';
 import { awaitsCompletion } from '../../../lib/services/dependencies.ts';
 import { awaitedParts, hasEnded } from '../../../lib/services/deploys.ts';
@@ -212,6 +212,13 @@ export function succeedingSites({ services }: StoreView, deploy: Deploy): readon
   return parts
     .flatMap(({ id, change }) => (change === 'created' ? (services.get(id) ?? []) : []))
     .filter(({ spec }) => ingressOf(spec) !== undefined && spec.update.failureAction !== 'continue');
+}
+
+/** Returns the pruned services that still run, and whose domains the site gets. */
+export function predecessorsOf({ servicesBy }: StoreView, site: Service): readonly Service[] {
+  return claimedAddresses(site.spec)
+    .flatMap((address) => servicesBy.onDomain(address))
+    .filter(({ id, prunedUntilMs }) => prunedUntilMs !== undefined && id !== site.id);
 }
 
 function standingOf(view: StoreView, deploy: Deploy, part: DeployPart): Standing {

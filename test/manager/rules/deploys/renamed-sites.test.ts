@@ -154,4 +154,41 @@ describe('a deploy', () => {
     app.wait();
     assert.deepEqual([app.stateOf(id), app.running()], ['failed', ['old:1']]);
   });
+
+  it('keeps a renamed site whose visitors were lost before the switch', async () => {
+    const app = openApplication();
+    const site = {
+      'x-ingress': { domains: ['shop.test:80'] },
+      deploy: { update_config: { monitor: '70s' } },
+    };
+    await app.deploy({ services: { old: { image: 'old:1', ...site } } });
+    const { id } = await app.deploy({ services: { next: { image: 'next:1', ...site } } }, { prune: true });
+    const recorder = createLoadRecorder();
+    const decideWith = (nodeId: string, count: number) =>
+      app.store((view, context) => {
+        const requests = { requests: count, errors: 0, open: 0, responseTimes: [] };
+        const services = recorder.services(view, context.nowMs).map((serviceId) => ({
+          serviceId,
+          tasks: serviceId === app.service('old').id ? [{ taskId: 'old', requests }] : [],
+        }));
+        recorder.record(view, nodeId, { sampledAtMs: context.nowMs, services }, context.nowMs);
+        return { ...decideDeploys(view, { ...context, loads: recorder.windows }), result: undefined };
+      });
+    const [{ nodeId: survivor } = assert.fail()] = app.view.tasksOfService(app.service('next').id);
+    const lost = [...app.view.nodes.values()].find((node) => node.id !== survivor) ?? assert.fail();
+    decideWith(lost.id, 5);
+    assert.ok(app.service('next').visitedAtMs, 'for the next leader');
+    app.store((_view, { nowMs }) => {
+      const status = { ...lost.status, state: 'down', downSinceMs: nowMs } as const;
+      const description = { ...(lost.description ?? assert.fail()), webServer: 'HAProxy 2.6' };
+      return { changes: [{ kind: 'put', object: { ...lost, status, description } }], result: undefined };
+    });
+    app.wait();
+    app.moveClock(100_000);
+    decideWith(survivor, 0);
+    assert.match(
+      reportDeploy(app.view, id).progress[0]?.note ?? '',
+      /^the requests at node \S+ are not known$/,
+    );
+  });
 });
