@@ -102,6 +102,7 @@ export interface ControlLoopDependencies {
   readonly clock: Clock;
   readonly newId: () => string;
   readonly loads?: LoadWindows;
+  readonly visitedNodes?: (serviceId: string) => readonly string[];
   readonly applied?: AppliedStates;
   readonly leadingSinceMs?: number;
   readonly log: Log;
@@ -180,7 +181,7 @@ export function startControlLoop(dependencies: ControlLoopDependencies): Control
 
 /** Runs one controller. Passes in the same turn of the event loop share a log entry and see each other's changes. */
 async function runPass(
-  { store, clock, newId, loads, applied, leadingSinceMs = 0, log }: ControlLoopDependencies,
+  { store, clock, newId, loads, visitedNodes, applied, leadingSinceMs = 0, log }: ControlLoopDependencies,
   { controller, agenda }: ScheduledController,
 ): Promise<void> {
   try {
@@ -200,6 +201,7 @@ async function runPass(
         newId,
         leadingSinceMs,
         ...(loads && { loads: { get: (id: string) => fromNodes(loads.get(id)) } }),
+        ...(visitedNodes && { visitedNodes: (id: string) => fromNodes(visitedNodes(id)) }),
         ...(applied && { applied: { at: (index: number) => fromNodes(applied.at(index)) } }),
       };
       const decision = controller.decide(source, context, focus);

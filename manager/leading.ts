@@ -124,6 +124,7 @@ function beginLeading(dependencies: LeadingDependencies, onFailure: () => void):
     newId: nextId,
     log,
     loads: dispatcher.loads,
+    visitedNodes: dispatcher.visitedNodes,
     applied: dispatcher.applied,
     leadingSinceMs: clock.nowMs(),
     ...dependencies.controlLoop,

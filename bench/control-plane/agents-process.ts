@@ -117,6 +117,7 @@ function startAgent(
       outcome: () => ({ refusals: [] }),
       onChange: () => () => undefined,
       onNeeded: () => () => undefined,
+      visitedServices: () => [],
     },
     readLoad: async () => [],
     onSession: () => undefined,

@@ -58,6 +58,8 @@ export interface NodeIngress {
    * that this node does not route are left out. Rejects before the first `apply`, since HAProxy may already serve them.
    */
   load(serviceIds: readonly string[]): Promise<ReadonlyMap<string, IngressLoad>>;
+  /** Returns the IDs of the services that have had requests at this node lately. */
+  visitedServices(): readonly string[];
   /** Calls the listener every second with the ID of each service whose web requests are waiting for a first task. */
   onNeeded(listener: (serviceId: string) => void): () => void;
   /** Stops the web server. The next call to `apply` starts it again. */
@@ -218,6 +220,12 @@ export async function createNodeIngress(dependencies: NodeIngressOptions): Promi
     silentTasks: tasks.reported,
     onChange: listeners.add,
     onNeeded: neededServices.add,
+    visitedServices() {
+      const names = accessLog.visitedServices();
+      return names.size === 0
+        ? []
+        : (latest?.balancers ?? []).flatMap(({ id, name }) => (names.has(name) ? id : []));
+    },
     async facts() {
       const [counted, openCounts] = await Promise.all([
         accessLog.requests(),

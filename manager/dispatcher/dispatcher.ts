@@ -79,6 +79,7 @@ export interface Dispatcher {
   serviceConnections(serviceId: string, signal: AbortSignal): AsyncIterable<ServiceConnectionsMessage>;
   /** The reported load of the services that need it, always up to date. */
   readonly loads: LoadWindows;
+  readonly visitedNodes: (serviceId: string) => readonly string[];
   readonly applied: AppliedStates;
   /** Throws NOT_FOUND for an unknown session: the node must open a new one. */
   heartbeat(request: SessionReference, caller: Pick<CallingNode, 'nodeId'>): Promise<HeartbeatResponse>;
@@ -153,6 +154,7 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
 
   return {
     loads: loads.windows,
+    visitedNodes: loads.visitedNodes,
     applied,
     async start() {
       cleanUp.push(
@@ -195,6 +197,7 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
       recordHeartbeat(sessions.table, caller.nodeId, request.sessionId, { seenAtMs, periodMs });
       const untilMs = seenAtMs + periodMs * HEARTBEATS_BEFORE_SILENT;
       connections.note(caller.nodeId, request.serviceRates ?? [], untilMs);
+      loads.noteVisits(caller.nodeId, request.visitedServices ?? []);
       if (request.load !== undefined) loads.record(store.view(), caller.nodeId, request.load, seenAtMs);
       if (request.neededServices?.length) wakeServices(store, request.neededServices, seenAtMs);
       if (request.sentAtMs !== undefined && !mayHaveWaited)

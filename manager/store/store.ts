@@ -111,6 +111,8 @@ export interface DecisionContext {
   readonly newId: () => string;
   /** The load of services for which `needsLoad` is true. Absent in dry runs (manager/plan/forecast.ts). */
   readonly loads?: Pick<LoadWindows, 'get'>;
+  /** Returns the IDs of the nodes that have had visitors of a service lately, or at their loss. Absent in dry runs. */
+  readonly visitedNodes?: (serviceId: string) => readonly string[];
   /** Absent in dry runs. */
   readonly applied?: AppliedStates;
   /** When this manager became the leader. Absent in dry runs. */

@@ -204,11 +204,13 @@ describe('the update of a site whose visitors arrive at a node', { skip }, () =>
   });
 
   it('that loses its daemon does not pass', async () => {
+    // The daemon reads its log every five seconds.
+    await statusesDuring('site', () => pause(8_000), 'h2');
     const startedAtMs = Date.now();
     const loseDaemon = async () => {
-      await eventually('the leader knows of the visitors', async () => {
-        const [{ visitedAtMs = 0 }] = JSON.parse(await service('inspect', 'site'));
-        return visitedAtMs >= startedAtMs ? '' : 'not yet';
+      await eventually('the update has begun', async () => {
+        const [{ updateStatus }] = JSON.parse(await service('inspect', 'site'));
+        return updateStatus?.startedAtMs >= startedAtMs ? '' : 'not yet';
       });
       await killHost(cluster.name, 'h2');
     };

@@ -6,6 +6,8 @@ import { createAccessCounts, type RequestsByTask, type ServiceRequests } from '.
 
 /** How often the log is read. Even a busy node takes much longer to fill a file, so no rotation is missed. */
 const READ_INTERVAL_MS = 5_000;
+/** For how long after a request its service counts as one with visitors. */
+const VISIT_MS = 15_000;
 const SPARE_POLL_MS = 250;
 /** The number of bytes that are read in one turn of the event loop. */
 const PIECE_BYTES = 256 * 1024;
@@ -49,6 +51,7 @@ export async function followAccessLog(path: string, sparePath: string, clock: Cl
   await readSpare();
   counts.reset();
   const stop = runPeriodically(clock, READ_INTERVAL_MS, catchUp);
+  const visitedAtMs = new Map<string, number>();
   return {
     /** Reads the new lines of the log, and resolves with all requests counted so far. */
     async requests(): Promise<readonly ServiceRequests[]> {
@@ -64,6 +67,13 @@ export async function followAccessLog(path: string, sparePath: string, clock: Cl
       await catchUp();
       counts.countTasks(services, clock.nowMs());
       return counts.readTasks(isLive);
+    },
+    /** Returns the names of the services that have had requests lately. */
+    visitedServices(): ReadonlySet<string> {
+      const nowMs = clock.nowMs();
+      for (const name of counts.takeVisited()) visitedAtMs.set(name, nowMs);
+      for (const [name, atMs] of visitedAtMs) if (Math.abs(nowMs - atMs) > VISIT_MS) visitedAtMs.delete(name);
+      return new Set(visitedAtMs.keys());
     },
     lastAnswers: counts.lastAnswers,
     judge: counts.judge,

@@ -14,6 +14,7 @@ export interface HeartbeatOptions {
   readonly connections: ConnectionRates;
   readonly loads: LoadReports;
   readonly needed: NeededServices;
+  readonly visitedServices: () => readonly string[];
   readonly onSeen?: ((seen: SeenState) => void) | undefined;
   readonly clock: Clock;
 }
@@ -64,6 +65,7 @@ export async function heartbeats(options: HeartbeatOptions, signal: AbortSignal)
         serviceRates: connections.current(),
         ...loads.take(),
         ...needed.take(),
+        visitedServices: options.visitedServices(),
       },
       { timeoutMs: PATIENCE_MS, signal },
     );

@@ -89,6 +89,7 @@ export interface SessionDependencies {
     readonly onChange: (listener: () => void) => () => void;
     /** Calls the listener while web requests wait for a service's first task. Returns a function that unsubscribes. */
     readonly onNeeded: (listener: (serviceId: string) => void) => () => void;
+    readonly visitedServices: () => readonly string[];
   };
   /** Returns the load of some services on this node, by ID. An empty list stops the measurement. */
   readonly readLoad: ReadLoad;
@@ -183,12 +184,13 @@ interface OpenSession {
   readonly sessionId: string;
 }
 
-function heartbeatSources({ clock, network, readLoad, witness }: SessionDependencies) {
+function heartbeatSources({ clock, network, ingress, readLoad, witness }: SessionDependencies) {
   return {
     onSeen: witness?.note,
     clock,
     connections: createConnectionRates((ids) => network.serviceConnections(ids), clock),
     loads: createLoadReports(readLoad, clock),
+    visitedServices: ingress.visitedServices,
   };
 }
 

@@ -25,7 +25,7 @@ import {
   type TaskWindow,
 } from '../../../lib/services/load-windows.ts';
 import type { NodeLoad, ServiceLoad, TaskRequests } from '../../../proto/messages.ts';
-import { predecessorsOf, succeedingSites } from '../../rules/deploys/standing.ts';
+import { succeedingSites } from '../../rules/deploys/standing.ts';
 import type { StoreView } from '../../store/store.ts';
 import { isServing } from './traffic-shares.ts';
 
@@ -49,6 +49,9 @@ export interface LoadRecorder {
   /** Returns the IDs of the services whose load the nodes must report. */
   services(view: StoreView, nowMs: number): readonly string[];
   record(view: StoreView, nodeId: string, load: NodeLoad, nowMs: number): void;
+  noteVisits(nodeId: string, serviceIds: readonly string[]): void;
+  /** Returns the IDs of the nodes whose last heartbeat named the service as one with visitors. */
+  readonly visitedNodes: (serviceId: string) => readonly string[];
 }
 
 /** The last report of a node about a service, with the values calculated from it. */
@@ -103,18 +106,22 @@ interface ServiceRecord extends LoadWindow {
 
 export function createLoadRecorder(): LoadRecorder {
   const windows = new Map<string, ServiceRecord>();
+  const visits = new Map<string, readonly string[]>();
   let lastListing = { index: -1, atMs: Number.NEGATIVE_INFINITY };
 
   return {
     windows,
+    noteVisits: (nodeId, serviceIds) => void visits.set(nodeId, serviceIds),
+    visitedNodes: (serviceId) =>
+      [...visits].flatMap(([nodeId, ids]) => (ids.includes(serviceId) ? nodeId : [])),
     services(view, nowMs) {
       if (view.index !== lastListing.index && nowMs - lastListing.atMs >= SERVICES_PERIOD_MS) {
         lastListing = { index: view.index, atMs: nowMs };
         const needed = new Set<string>();
         for (const service of view.services.values()) if (needsLoad(service)) needed.add(service.id);
         for (const deploy of view.deploys.values())
-          for (const site of succeedingSites(view, deploy))
-            for (const { id } of [site, ...predecessorsOf(view, site)]) needed.add(id);
+          for (const { id } of succeedingSites(view, deploy)) needed.add(id);
+        for (const nodeId of visits.keys()) if (!view.nodes.has(nodeId)) visits.delete(nodeId);
         for (const id of windows.keys()) if (!needed.has(id)) windows.delete(id);
         for (const id of needed) if (!windows.has(id)) windows.set(id, newWindow(nowMs));
       }

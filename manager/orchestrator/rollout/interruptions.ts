@@ -83,13 +83,20 @@ function isInWatch({ updateStatus, createdAtMs }: Service, atMs = -Infinity): bo
   return atMs >= (updateStatus?.startedAtMs ?? createdAtMs);
 }
 
-/** Returns the IDs of the nodes at which this leader has seen visitors. Until the switch, a renamed site has none of its own. */
+/**
+ * Returns the IDs of the nodes at which this leader knows of visitors, without those that were lost before the watch.
+ * Until the switch, a renamed site has none of its own.
+ */
 function visitedNodes({ view, context, service }: ServicePass): ReadonlySet<string> {
-  const windows = [service, ...predecessorsOf(view, service)].flatMap(
-    ({ id }) => context.loads?.get(id) ?? [],
+  const reports = [...(context.loads?.get(service.id)?.nodes ?? [])];
+  const ids = [
+    ...[service, ...predecessorsOf(view, service)].flatMap(({ id }) => context.visitedNodes?.(id) ?? []),
+    ...reports.flatMap(([id, { visitedAtMs }]) => (isInWatch(service, visitedAtMs) ? id : [])),
+  ];
+  const nodes = ids.flatMap((id) => view.nodes.get(id) ?? []);
+  return new Set(
+    nodes.flatMap((node) => (!isSilent(node) || isInWatch(service, downSinceMs(node)) ? node.id : [])),
   );
-  const reports = windows.flatMap(({ nodes }) => [...nodes]);
-  return new Set(reports.flatMap(([id, { visitedAtMs }]) => (isInWatch(service, visitedAtMs) ? id : [])));
 }
 
 function hasWorked({ view, service }: ServicePass, { lastAnswers, nodes }: LoadWindow): boolean {
@@ -110,12 +117,12 @@ function hasWorked({ view, service }: ServicePass, { lastAnswers, nodes }: LoadW
  */
 export function followWatch(scope: ServicePass): boolean {
   const { pass, view, context, service } = scope;
-  const window = context.loads?.get(service.id);
-  if (window === undefined || !isInWatch(service, context.nowMs)) return false;
+  if (context.loads === undefined || !isInWatch(service, context.nowMs)) return false;
   slowNodeAtMs(scope);
   if (isInWatch(service, service.workedAtMs) || !managersHave(view, 'visitors')) return false;
   if (visitedNodes(scope).size === 0) return false;
-  if (hasWorked(scope, window)) put(pass, { ...service, workedAtMs: context.nowMs });
+  const window = context.loads.get(service.id);
+  if (window !== undefined && hasWorked(scope, window)) put(pass, { ...service, workedAtMs: context.nowMs });
   else if (!isInWatch(service, service.visitedAtMs)) put(pass, { ...service, visitedAtMs: context.nowMs });
   else return false;
   return true;

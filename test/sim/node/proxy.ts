@@ -84,6 +84,7 @@ export function connectToProxy(
     outcome: () => outcome,
     onChange: listeners.add,
     onNeeded: () => () => undefined,
+    visitedServices: () => [],
   };
 }
 

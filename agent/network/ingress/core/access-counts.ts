@@ -175,6 +175,7 @@ export function createAccessCounts() {
   const grpcServices = new Set<string>();
   /** Never read, because the request that has caused a question is counted for its site. */
   const ofQuestions = newCounters();
+  const visited = new Set<string>();
   let judged: readonly string[] = [];
   let readyIds: ReadonlySet<string> | undefined;
   const hasLeft = (task: string) => !task.startsWith('<') && readyIds?.has(idInTaskName(task)) === false;
@@ -207,6 +208,7 @@ export function createAccessCounts() {
       };
       if (isForTask(record) && error !== 'client')
         outcomes[isFailure(record) ? 'failures' : 'successes'] += 1;
+      if (isForTask(record)) visited.add(name);
       if (task === LOGIN_ANSWER && record.status >= 500) outcomes.failures += 1;
       // The stop of a task cuts its streams and long polls, which says nothing about its version.
       if (isFailure(record) && hasLeft(task)) continue;
@@ -222,7 +224,16 @@ export function createAccessCounts() {
     /** These records count only for their tasks, because the log may still get them. */
     addSpare: (lines: string) => count(lines, new Map()),
     /** Sets the counts to zero, and keeps the last answers. */
-    reset: () => services.clear(),
+    reset() {
+      services.clear();
+      visited.clear();
+    },
+    /** Returns the names of the services that have had requests or questions since the last call. */
+    takeVisited(): readonly string[] {
+      const names = [...visited];
+      visited.clear();
+      return names;
+    },
     /** These are always kept, because an update may stop the old tasks before the leader asks about them. */
     lastAnswers: (service: string): readonly LastAnswers[] =>
       [...(lastFailures.get(service) ?? [])].map(([task, failures]) => ({

@@ -31,6 +31,26 @@ it('a new daemon knows the last answers of tasks from the log, and does not coun
   }
 });
 
+it('a service has visitors for a while after a request', async () => {
+  await using folder = await mkdtempDisposable(join(tmpdir(), 'skep-access-'));
+  const path = join(folder.path, 'access.log');
+  await writeFile(path, record('old', 200));
+  let nowMs = 0;
+  const log = await followAccessLog(path, join(folder.path, 'spare'), { ...systemClock, nowMs: () => nowMs });
+  try {
+    assert.deepEqual([...log.visitedServices()], []);
+    await appendFile(path, record('old', 200));
+    await log.requests();
+    const lists = [0, 10_000, 60_000].map((atMs) => {
+      nowMs = atMs;
+      return [...log.visitedServices()];
+    });
+    assert.deepEqual(lists, [['shop'], ['shop'], []]);
+  } finally {
+    await log.close();
+  }
+});
+
 it('the spare file counts for tasks, but not for the totals', async () => {
   await using folder = await mkdtempDisposable(join(tmpdir(), 'skep-access-'));
   const spare = join(folder.path, 'spare');

@@ -37,6 +37,7 @@ function startHeartbeats(
       connections: createConnectionRates(read, clock),
       loads: createLoadReports(async () => [], clock),
       needed: createNeededServices(),
+      visitedServices: () => [],
       clock,
     },
     new AbortController().signal,

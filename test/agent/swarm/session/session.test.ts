@@ -36,7 +36,7 @@ function openWithLeader(leader: { opening(): void; describe(): Promise<void> }):
     describeNode: () => undefined,
     onSession: () => undefined,
     reporter: createStatusReporter(),
-    ingress: { onNeeded: () => () => undefined, onChange: () => () => undefined },
+    ingress: { visitedServices: () => [], onNeeded: () => () => undefined, onChange: () => () => undefined },
     whileOpen: (_address: string, _sessionId: string, signal: AbortSignal) => untilAborted(signal),
   } as unknown as SessionDependencies);
 }
@@ -94,7 +94,11 @@ describe('the session with a manager', () => {
           describeNode: () => undefined,
           onSession: () => undefined,
           reporter,
-          ingress: { onNeeded: () => () => undefined, onChange: () => () => undefined },
+          ingress: {
+            visitedServices: () => [],
+            onNeeded: () => () => undefined,
+            onChange: () => () => undefined,
+          },
           whileOpen: (_address: string, _sessionId: string, signal: AbortSignal) => untilAborted(signal),
         } as unknown as SessionDependencies);
       });
@@ -178,7 +182,11 @@ describe('the session with a manager', () => {
       describeNode: () => undefined,
       onSession: () => undefined,
       reporter: { waiting: () => [], run: never },
-      ingress: { onNeeded: () => () => undefined, onChange: () => () => undefined },
+      ingress: {
+        visitedServices: () => [],
+        onNeeded: () => () => undefined,
+        onChange: () => () => undefined,
+      },
     };
     let session: Session | undefined;
     await new Promise<void>((resolve) => {

@@ -63,6 +63,7 @@ function serviceAt(
     leadingSince = -50,
     stored = web,
     slowAt = -50,
+    visited = [] as string[],
   },
   reports?: readonly (readonly [nodeId: string, seconds: number, load?: Load, ageMs?: number])[],
 ) {
@@ -82,7 +83,14 @@ function serviceAt(
   const applied = {
     at: () => ({ behind: [], absent: [], refusals: [], unserved: [], slowAtMs: at(slowAt) }),
   };
-  const context = { nowMs: at(seconds), newId, leadingSinceMs: at(leadingSince), applied, ...loads };
+  const context = {
+    nowMs: at(seconds),
+    newId,
+    leadingSinceMs: at(leadingSince),
+    applied,
+    visitedNodes: () => visited,
+    ...loads,
+  };
   for (let pass = 0; pass < 2; pass++) apply(store, decideUpdate(store.view, context).changes);
   return webOf(store);
 }
@@ -349,6 +357,14 @@ describe('an update of a site', () => {
         ['updating', 'update in progress, the requests at node n2 are not known'],
       );
       assert.equal(stateAt(700, { nodes }, [visit, ['n1', 700]]), 'paused');
+    });
+
+    it('also before its first report, by the visitors that it had before the update', () => {
+      assert.equal(stateAt(100, { nodes, visited: ['n2'] }, [['n1', 100]]), 'updating');
+      const stored = serviceAt(0, { nodes: [leader, node('n2')], visited: ['n2'] }, []);
+      assert.equal(stateAt(100, { nodes, stored, leadingSince: 4 }, [['n1', 100]]), 'updating');
+      const earlier = [leader, silent('n2', -20)];
+      assert.equal(serviceAt(0, { nodes: earlier, visited: ['n2'] }, []).visitedAtMs, undefined);
     });
 
     it('also if that node was the leader', () => {

@@ -164,19 +164,21 @@ describe('a deploy', () => {
     await app.deploy({ services: { old: { image: 'old:1', ...site } } });
     const { id } = await app.deploy({ services: { next: { image: 'next:1', ...site } } }, { prune: true });
     const recorder = createLoadRecorder();
-    const decideWith = (nodeId: string, count: number) =>
+    const decideWith = (nodeId: string) =>
       app.store((view, context) => {
-        const requests = { requests: count, errors: 0, open: 0, responseTimes: [] };
-        const services = recorder.services(view, context.nowMs).map((serviceId) => ({
-          serviceId,
-          tasks: serviceId === app.service('old').id ? [{ taskId: 'old', requests }] : [],
-        }));
+        const services = recorder
+          .services(view, context.nowMs)
+          .map((serviceId) => ({ serviceId, tasks: [] }));
         recorder.record(view, nodeId, { sampledAtMs: context.nowMs, services }, context.nowMs);
-        return { ...decideDeploys(view, { ...context, loads: recorder.windows }), result: undefined };
+        const visitedNodes = (serviceId: string) => (serviceId === app.service('old').id ? [lost.id] : []);
+        return {
+          ...decideDeploys(view, { ...context, visitedNodes, loads: recorder.windows }),
+          result: undefined,
+        };
       });
     const [{ nodeId: survivor } = assert.fail()] = app.view.tasksOfService(app.service('next').id);
     const lost = [...app.view.nodes.values()].find((node) => node.id !== survivor) ?? assert.fail();
-    decideWith(lost.id, 5);
+    decideWith(lost.id);
     assert.ok(app.service('next').visitedAtMs, 'for the next leader');
     app.store((_view, { nowMs }) => {
       const status = { ...lost.status, state: 'down', downSinceMs: nowMs } as const;
@@ -185,7 +187,7 @@ describe('a deploy', () => {
     });
     app.wait();
     app.moveClock(100_000);
-    decideWith(survivor, 0);
+    decideWith(survivor);
     assert.match(
       reportDeploy(app.view, id).progress[0]?.note ?? '',
       /^the requests at node \S+ are not known$/,
