@@ -30,17 +30,23 @@ export async function readLoad(
       const usage = readings[index];
       return usage === undefined || task.serviceId !== serviceId ? [] : [{ taskId: task.id, usage }];
     });
-    const load = counted === undefined ? { serviceId, tasks: [] } : reportOf(serviceId, counted);
-    return { ...load, tasks: [...usages, ...load.tasks] };
+    if (counted === undefined) return { serviceId, tasks: usages };
+    const { tasks, ...counts } = reportOf(counted);
+    const { records, questions } = counted;
+    return {
+      serviceId,
+      ...counts,
+      records,
+      tasks: [...usages, ...tasks],
+      ...(questions && { questions: reportOf(questions) }),
+    };
   });
 }
 
-function reportOf(serviceId: string, { tasks, lastAnswers, questions, ...counts }: IngressLoad): ServiceLoad {
+function reportOf({ countedForMs, tasks, lastAnswers }: IngressLoad) {
   return {
-    serviceId,
-    ...counts,
+    countedForMs,
     tasks: [...tasks].map(([taskId, requests]) => ({ taskId, requests })),
     lastAnswers: { items: lastAnswers },
-    ...(questions && { questions: reportOf(serviceId, questions) }),
   };
 }

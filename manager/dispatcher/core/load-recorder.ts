@@ -135,7 +135,10 @@ export function createLoadRecorder(): LoadRecorder {
         recordService(window, view, source, service);
         if (service.questions !== undefined) {
           window.questions ??= newWindow(window.requestedAtMs);
-          recordService(window.questions, view, source, service.questions);
+          recordService(window.questions, view, source, {
+            serviceId: service.serviceId,
+            ...service.questions,
+          });
         }
         const last = window.samples.at(-1);
         if (last === undefined || nowMs - last.atMs >= SAMPLE_MS)

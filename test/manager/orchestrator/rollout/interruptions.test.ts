@@ -438,9 +438,11 @@ describe('an update of a site', () => {
   });
 
   it('that is a login service has to pass both its questions and the requests to its domains', () => {
-    const stateWith = (own: Load, questions: Load) =>
-      stateAt(6, {}, [['n2', 6, { ...own, questions: { serviceId: '', ...questions } }], ...from('n1', 6)]);
-    const [good, bad] = [counted('on-n1', 50, 0), counted('on-n1', 10, 10)];
+    const stateWith = (own: Load, { tasks, lastAnswers = { items: [] } }: Load) => {
+      const questions = { countedForMs: 1_000, tasks, lastAnswers };
+      return stateAt(6, {}, [['n2', 6, { ...own, questions }], ...from('n1', 6)]);
+    };
+    const [good, bad] = [failed(0), failed(10)];
     const requests = { requests: 0, errors: 0, open: 20, responseTimes: [], sent: 20, answered: 0 };
     const hanging = { tasks: [{ taskId: 'on-n1', requests }] };
     assert.deepEqual(
