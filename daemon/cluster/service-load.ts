@@ -32,13 +32,12 @@ export async function readLoad(
     });
     if (counted === undefined) return { serviceId, tasks: usages };
     const { tasks, ...counts } = reportOf(counted);
-    const { records, questions } = counted;
+    const load = { serviceId, ...counts, records: counted.records, tasks: [...usages, ...tasks] };
+    if (counted.questions === undefined) return load;
+    const { records, lastAnswers } = counted.questions;
     return {
-      serviceId,
-      ...counts,
-      records,
-      tasks: [...usages, ...tasks],
-      ...(questions && { questions: reportOf(questions) }),
+      ...load,
+      questions: { ...reportOf(counted.questions), ...(lastAnswers.length > 0 && { records }) },
     };
   });
 }

@@ -12,7 +12,7 @@ import {
   type ProxyTotals,
   requestsSince,
 } from '../../../lib/services/load-windows.ts';
-import { isOfRelease, isSignificant } from '../../../lib/services/release.ts';
+import { isOfRelease, isSignificant, MIN_REQUESTS } from '../../../lib/services/release.ts';
 import { type ServicePass, waitsUntil } from '../pass.ts';
 
 /** The default timeout of domains, so long polls and slow starts that work with it still pass. */
@@ -58,7 +58,7 @@ const USUAL_SPREAD = 0.1;
 interface Unanswered extends ProxyTotals {
   /** The number of those that have ended. */
   readonly left: number;
-  /** Their share in the access logs. */
+  /** Their share in the access logs; 0 while those have too few requests. */
   readonly loggedShare: number;
   /** The number of those that are still open, at nodes that can be reached. */
   readonly waiting: number;
@@ -89,7 +89,7 @@ function unansweredAt({ view, context, service }: ServicePass, release: Release,
   // Nodes of 0.4.0 report no totals.
   const others = Math.max(0, requests - totals.ended);
   const all = addTotals(totals, { sent: others, answered: others, ended: others });
-  return { ...all, left, loggedShare: logged / (requests || 1), waiting };
+  return { ...all, left, loggedShare: requests < MIN_REQUESTS ? 0 : logged / requests, waiting };
 }
 
 /** The fewer requests there were, the closer this is to a half. */

@@ -99,8 +99,9 @@ function visitedNodes({ view, context, service }: ServicePass): ReadonlySet<stri
   );
 }
 
-function hasWorked({ view, service }: ServicePass, { lastAnswers, nodes }: LoadWindow): boolean {
-  if (isInWatch(service, service.workedAtMs)) return true;
+function hasWorked(scope: ServicePass, { lastAnswers, nodes, questions }: LoadWindow): boolean {
+  const { view, service } = scope;
+  if (isInWatch(service, service.workedAtMs) || (questions && hasWorked(scope, questions))) return true;
   const isOutdated = createOutdatedCheck(view, service, createPlacementCheck());
   const ids = new Set(view.tasksOfService(service.id).flatMap((task) => (isOutdated(task) ? [] : task.id)));
   const answers = [...(lastAnswers?.values() ?? [])].flat().filter(({ taskId }) => ids.has(taskId));
@@ -159,7 +160,8 @@ export function unknownRequests(scope: ServicePass, doneAtMs: number): MissingRe
   // A node that has just joined or returned, or whose record is just late, gets the whole time.
   const missingSinceMsOf = ({ id }: Node): number | undefined => {
     const { readAtMs = -Infinity, unloggedSinceMs } = window?.nodes.get(id) ?? {};
-    return readAtMs < dueAtMs ? (window?.missingSinceMs.get(id) ?? sampledAtMs) : unloggedSinceMs;
+    if (readAtMs < dueAtMs) return window?.missingSinceMs.get(id) ?? sampledAtMs;
+    return unloggedSinceMs ?? window?.questions?.nodes.get(id)?.unloggedSinceMs;
   };
   const unheard = [
     ...[...view.nodes.values()].filter(countsRequests).flatMap((node) => {

@@ -450,18 +450,21 @@ describe('the analysis of a canary release', () => {
       assert.equal(releaseAfter(20_000, [1_000, 800, 1_000], [200, 0, 25]), 'keeping');
     });
 
-    it('passes if open streams hide those that have left the old version in the totals', () => {
-      const store = routed({ ...BLUE_GREEN, keepMs: 20_000 });
-      advance(store, 5_000);
-      const window = loadsOf({ requests: 70, left: 20 }, START).get('web') ?? assert.fail();
-      const next = window.tasks.get('new') ?? assert.fail();
-      const tasks = new Map([...window.tasks, ['old', { ...next, specVersion: 1 }]]);
-      const versions = new Map([
-        [1, { sent: 1_100, answered: 880, ended: 770 }],
-        [2, { sent: 100, answered: 80, ended: 70 }],
-      ]);
-      analyze(store, 20_000, new Map([['web', { ...window, tasks, versions }]]));
-      assert.equal(webOf(store).release?.state, 'finishing');
+    it('passes if the log shows as many at the old version, which open streams hide in the totals', () => {
+      const stateWith = (requests: number, left: number) => {
+        const store = routed({ ...BLUE_GREEN, keepMs: 20_000 });
+        advance(store, 5_000);
+        const window = loadsOf({ requests: 70, left: 20 }, START).get('web') ?? assert.fail();
+        const old = loadsOf({ requests, left }, START).get('web')?.tasks.get('new') ?? assert.fail();
+        const tasks = new Map([...window.tasks, ['old', { ...old, specVersion: 1 }]]);
+        const versions = new Map([
+          [1, { sent: 1_100, answered: 880, ended: 770 }],
+          [2, { sent: 100, answered: 80, ended: 70 }],
+        ]);
+        analyze(store, 20_000, new Map([['web', { ...window, tasks, versions }]]));
+        return webOf(store).release?.state;
+      };
+      assert.deepEqual([stateWith(70, 20), stateWith(1, 1)], ['finishing', 'withdrawing']);
     });
 
     it('goes on while many more are open than at the old one, however long their timeout is', () => {

@@ -406,6 +406,12 @@ describe('an update of a site', () => {
       assert.equal(stateAt(100, { nodes }, [['n1', 100, counted('old', 5, 0)]]), 'completed');
     });
 
+    it('ends once a login service has answered questions', () => {
+      const lastAnswers = { items: [{ taskId: 'on-n1', requests: 10, errors: 0 }] };
+      const load = { tasks: [], questions: { countedForMs: 1_000, tasks: [], lastAnswers } };
+      assert.equal(stateAt(100, { nodes, visited: ['n2'] }, [['n1', 100, load]]), 'completed');
+    });
+
     it('does not wait for one that had none', () => {
       const reports = [
         ['n2', 1],
@@ -435,6 +441,11 @@ describe('an update of a site', () => {
       stateAt(seconds, {}, [['n2', -1, earlier], ['n2', seconds, ended(20, 7)], ...from('n1', seconds)]);
     assert.equal(stateAfter(700, ended(19, 7)), 'updating', 'the record may be on its way');
     assert.equal(stateAfter(5, { records: 7, tasks: [] }), 'updating', 'the first requests of a task');
+    const asked = (sent: number): Load => ({
+      tasks: [],
+      questions: { ...ended(sent, 7), countedForMs: 1_000, lastAnswers: { items: [] } },
+    });
+    assert.equal(stateAt(5, {}, [['n2', 1, asked(5)], ['n2', 5, asked(20)], ...from('n1', 5)]), 'updating');
   });
 
   it('that is a login service has to pass both its questions and the requests to its domains', () => {
